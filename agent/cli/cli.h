@@ -37,7 +37,6 @@ enum exit_status {
 	EXIT_USAGE = 2,
 	EXIT_NOT_READY = 3,
 	EXIT_REFUSED = 3,
-	EXIT_NO_AGENT_THERE = 4,
 };
 
 #define TTL_USUAL_S 3600u
@@ -71,7 +70,7 @@ struct call {
 	const char *ip;
 	const char *id;
 	const char *ifname;
-	const char *uses, *token, *verdict;
+	const char *uses, *verdict;
 	const char *bundle;
 	const char *host_root;
 	const char *node, *endpoint, *public_key;

@@ -286,15 +286,34 @@ void enrol_commit(struct enrolment *e)
 	e->is_written = true;
 }
 
-void enrol_create(struct enrolment *e)
+/* Returns the machine's secret, or a new one if it has none. */
+static struct keyring provide_secret(struct enrolment *e)
 {
 	uint8_t random[32];
 	char key[2 * sizeof(random) + 1];
+	struct keyring ring = { 0 };
 
+	if (enrol_keyring(e, &ring))
+		return ring;
 	randombytes_buf(random, sizeof(random));
-	if (!enrol_keyring(e, &(struct keyring){ 0 }))
+	if (!e->new_secret)
 		e->new_secret =
 			arena_printf(e->arena, "%s\n", text_hex(key, random, sizeof(random)));
+	(void)keyring_decode(bytes_of(e->new_secret), "", &ring, &(struct err){ 0 });
+	return ring;
+}
+
+struct hash enrol_terms(struct enrolment *e)
+{
+	struct keyring ring = provide_secret(e);
+
+	return join_terms(options_agreed_text(&e->options, e->options.config.range, e->arena),
+			  &ring.keys[ring.ids.n - 1]);
+}
+
+void enrol_create(struct enrolment *e)
+{
+	(void)provide_secret(e);
 	randombytes_buf(&e->admission.cluster, sizeof(e->admission.cluster));
 	e->admission.managers = (struct manager_keys){
 		.version = 1, .n = 1, .keys = { identity_sign_key(&e->identity).pk }

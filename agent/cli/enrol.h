@@ -48,6 +48,8 @@ void enrol_check_host(struct enrolment *e, const struct endpoint *member);
 void enrol_commit(struct enrolment *e);
 /* Checks the host and writes the files for the first node of a new cluster. */
 void enrol_create(struct enrolment *e);
+/* Returns the `terms` of a token for the cluster that enrol_create() will create. */
+struct hash enrol_terms(struct enrolment *e);
 /* Replaces a file atomically. An existing file keeps its mode, and symbolic links are followed. */
 int enrol_write_file(struct arena *arena, const char *path, struct bytes content, unsigned mode,
 		     struct err *err);

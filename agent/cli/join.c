@@ -34,9 +34,10 @@ static const char *const refusals[] = {
 	[JOIN_NODES_ONLY] =
 		"lets only Kubernetes Nodes join: set WEFT_PLAIN_NODES=on in Weft's DaemonSet",
 	[JOIN_NOT_READY] = "is not ready yet: see its 'weftctl status'",
+	[JOIN_OTHER_TERMS] = "has another secret or other settings than the token was made "
+			     "for: " NEW_TOKEN ", or join through the manager that made it",
+	[JOIN_HAS_LEFT] = "says that this machine has left since the token was made: " NEW_TOKEN,
 };
-
-static const char port_closed[] = "refuses the connection: is weftd running there, on that port?";
 
 /* ---- starting the weftd service */
 
@@ -114,16 +115,10 @@ static enum exit_status run_init(const struct call *call)
 	if (!enrol_begin(call, &e, call->arena)) {
 		if (call->arg)
 			enrol_set_address(&e, call->arg);
-		if (call->token) {
-			struct join_token token = token_read(call, call->token);
-
-			e.admission.first_token = token_row(call, &token);
-		}
 		enrol_create(&e);
 	}
 	status = join_start_node(&started, &e, json);
-	if (!call->token)
-		invite(&started, json);
+	invite(&started, json);
 	if (json)
 		json_end(call, json);
 	return status;
@@ -132,7 +127,7 @@ static enum exit_status run_init(const struct call *call)
 const struct verb verb_init = {
 	.name = "init",
 	.arg = "[ADDRESS]",
-	.options = { "token", "ttl" },
+	.options = { "ttl" },
 	.summary = "create a new cluster on this machine",
 	.help = "Creates a cluster with this machine as its first manager, starts weftd, and\n"
 		"prints the command that joins other machines to it. Settings are read from\n"
@@ -141,11 +136,8 @@ const struct verb verb_init = {
 		"ADDRESS is the local address at which other nodes will reach this machine. By\n"
 		"default, Weft uses the address of the interface that has the default route.\n\n"
 		"Options:\n"
-		"  --token FILE  Use the join token in FILE instead of generating one, so that\n"
-		"                you can give it to other machines in advance. Create it with\n"
-		"                'openssl rand -hex 16'.\n"
-		"  --ttl TIME    How long the join token is valid, such as 30m, 2d or forever.\n"
-		"                The default is 1h.\n",
+		"  --ttl TIME  How long the join token is valid, such as 30m, 2d or forever. The\n"
+		"              default is 1h.\n",
 	.run = run_init,
 };
 
@@ -175,8 +167,8 @@ static const char *exchange_messages(int fd, const struct enrolment *e,
 		return "does not know the token, which is mistyped, expired, revoked or for "
 		       "another cluster: " NEW_TOKEN;
 	if (ret->code == JOIN_WELCOME && !join_token_trusts(token, ret))
-		return "reports managers that do not match the token: check the token, or join "
-		       "through a manager";
+		return "gives an answer that the token does not vouch for: check the token, or "
+		       "join through a manager";
 	return refusals[ret->code];
 }
 
@@ -200,7 +192,7 @@ static const char *fetch_offer(const struct enrolment *e, const struct peer_name
 		if (connect(fd, (struct sockaddr *)&to, sockaddr_of_endpoint(ret_at, &to)) == 0)
 			why = exchange_messages(fd, e, token, ret);
 		else if (errno == ECONNREFUSED)
-			why = port_closed;
+			why = "refuses the connection: is weftd running there, on that port?";
 		else
 			why = arena_printf(e->arena,
 					   "cannot be reached (%s): is weftd running there, and "
@@ -324,8 +316,7 @@ enum exit_status join_cluster(const struct call *call, struct enrolment *e, stru
 		why = fetch_offer(e, &member, &token, &at, &offer);
 	}
 	if (why)
-		die(call, why == port_closed ? EXIT_NO_AGENT_THERE : EXIT_FAILED, "%s %s",
-		    call->arg, why);
+		die(call, EXIT_FAILED, "%s %s", call->arg, why);
 	accept_offer(e, &offer);
 	enrol_check_host(e, &at);
 	enrol_commit(e);
@@ -372,8 +363,7 @@ const struct verb verb_join = {
 		"users of this machine, give the name of a file that contains it, or \"-\" to\n"
 		"read it from standard input.\n\n"
 		"The exit status is 3 if this node is not ready for pods yet, in which case\n"
-		"weftd keeps trying. It is 4 if the machine at ADDRESS is up but is not running\n"
-		"weftd.\n\n"
+		"weftd keeps trying.\n\n"
 		"Options:\n"
 		"  --wait SECONDS  Keep retrying for this long, for example while the node at\n"
 		"                  ADDRESS is still booting.\n",

@@ -88,7 +88,6 @@ static const struct cli_option options[] = {
 	  "how long the token is valid (default 1h), or 'forever'" },
 	{ "uses", 0, "N", STORED(TEXT, uses), "how many machines can use the token" },
 	{ "manager", 0, NULL, STORED(FLAG, manager), "machines join as managers" },
-	{ "token", 0, "FILE", STORED(TEXT, token), "read the first join token from FILE" },
 	{ "pods", 0, NULL, STORED(FLAG, pods), "also test from pod to pod" },
 	{ "bundle", 0, "FILE", STORED(TEXT, bundle),
 	  "write what a bug report needs to FILE, without secrets" },

@@ -84,8 +84,10 @@ enum exit_status recover_from(const struct call *call, struct enrolment *e, stru
 	enrol_set(e, "WEFT_RANGE", text_prefix(TEXT_BUF(PREFIX), range.ip, range.len));
 	e->admission.predecessor = saved;
 	e->admission.first_token = token_row(call, &token);
+	e->admission.first_token.terms = enrol_terms(e);
 	enrol_create(e);
-	join_token_pin(&token, &e->admission.cluster, &e->admission.managers);
+	join_token_pin(&token, &e->admission.cluster, &e->admission.managers,
+		       &e->admission.first_token.terms);
 	status = join_start_node(&started, e, json);
 	if (!json)
 		show_line("Within an hour, run this on each other node that you want to keep:");

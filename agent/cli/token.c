@@ -100,7 +100,7 @@ struct join_token token_make(const struct call *call)
 	if (!stored)
 		die(call, EXIT_FAILED, "the ledger has lost the new token: try again");
 	managers = managers_in_version(config, stored->made_in);
-	join_token_pin(&token, &config->cluster, &managers);
+	join_token_pin(&token, &config->cluster, &managers, &stored->terms);
 	return token;
 }
 
@@ -123,10 +123,11 @@ const struct verb verb_token = {
 		"Run this on a manager. Weft does not store the token itself, so it cannot be\n"
 		"shown again.\n\n"
 		"By default, machines join as ordinary nodes, which run pods but cannot change\n"
-		"the cluster's configuration.\n\n"
+		"the cluster's configuration. A token ends early if this node stops being a\n"
+		"manager, or if the cluster gets a new secret or other shared settings.\n\n"
 		"Options:\n"
 		"  --ttl TIME  How long the token is valid. The default is 1h. For an autoscaler,\n"
-		"              you can use 'forever'.\n"
+		"              you can use 'forever', but not with --manager.\n"
 		"  --uses N    How many machines can join with the token. The default is\n"
 		"              unlimited, or 1 with --manager.\n"
 		"  --manager   Machines that join with this token become managers.\n",
@@ -135,13 +136,17 @@ const struct verb verb_token = {
 
 /* ---- `weftctl token list` and `token revoke` */
 
-static const char *state_of(const struct call *call, const struct token *token)
+/* `terms` is the hash of this node's settings and secret. */
+static const char *state_of(const struct call *call, const struct token *token,
+			    ProtobufCBinaryData terms)
 {
 	uint32_t now_s = (uint32_t)time(NULL);
 	enum token_state state = tokens_state(token, now_s);
 
 	if (state != TOKEN_VALID)
 		return state == TOKEN_EXPIRED ? "expired" : "used up";
+	if (terms.len != sizeof(token->terms) || memcmp(terms.data, &token->terms, terms.len) != 0)
+		return "outdated";
 	if (call->json || !token->expires_s)
 		return "valid";
 	return arena_printf(call->arena, "valid for %s",
@@ -150,12 +155,12 @@ static const char *state_of(const struct call *call, const struct token *token)
 }
 
 static void add_json(const struct call *call, cJSON *list, const struct rows *rows,
-		     const struct token *token)
+		     const struct token *token, const char *state)
 {
 	cJSON *json = json_with("id", arena_printf(call->arena, "%08x", token_id(&token->key)));
 	cJSON *nodes = cJSON_AddArrayToObject(json, "nodes");
 
-	json_text(json, "state", state_of(call, token));
+	json_text(json, "state", state);
 	cJSON_AddBoolToObject(json, "manager", token->makes_manager);
 	json_u64(json, "expires_s", token->expires_s);
 	json_u64(json, "max_uses", token->max_uses);
@@ -165,8 +170,8 @@ static void add_json(const struct call *call, cJSON *list, const struct rows *ro
 	cJSON_AddItemToArray(list, json);
 }
 
-static void add_row(const struct call *call, struct table *table, const struct rows *rows,
-		    const struct token *token)
+static void add_row(struct table *table, const struct rows *rows, const struct token *token,
+		    const char *state)
 {
 	struct client_query_names nodes = { 0 };
 
@@ -175,7 +180,7 @@ static void add_row(const struct call *call, struct table *table, const struct r
 			client_query_names_add(&nodes, rows->peers[i].name);
 	print_table_cell(table, "ID", "%08x", token_id(&token->key));
 	print_table_cell(table, "ADMITS", "%s", token->makes_manager ? "managers" : "nodes");
-	print_table_cell(table, "STATE", "%s", state_of(call, token));
+	print_table_cell(table, "STATE", "%s", state);
 	print_table_cell(table, ">USES LEFT", token->max_uses ? "%u" : "any",
 			 token->max_uses - token->n_uses);
 	print_table_cell(table, "USED BY", "%s",
@@ -186,19 +191,22 @@ static enum exit_status run_list(const struct call *call)
 {
 	struct rows rows = ledger_fetch(call);
 	const struct ledger_config *config = rows.config;
+	ProtobufCBinaryData terms = client_ask_status(call, WITH_PEERS)->join_terms;
 	struct table table = { call->arena };
 
 	if (call->json) {
 		cJSON *json = cJSON_CreateObject(), *list = cJSON_AddArrayToObject(json, "tokens");
 
 		for (size_t i = 0; i < config->n_tokens; i++)
-			add_json(call, list, &rows, &config->tokens[i]);
+			add_json(call, list, &rows, &config->tokens[i],
+				 state_of(call, &config->tokens[i], terms));
 		json_end(call, json);
 	} else if (config->n_tokens == 0) {
 		show_line("the cluster has no token, so no machine can join");
 	} else {
 		for (size_t i = 0; i < config->n_tokens; i++)
-			add_row(call, &table, &rows, &config->tokens[i]);
+			add_row(&table, &rows, &config->tokens[i],
+				state_of(call, &config->tokens[i], terms));
 		print_table_end(&table);
 	}
 	return EXIT_OK;

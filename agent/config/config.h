@@ -127,6 +127,9 @@ struct options_changes options_compare(const struct options *running, const stru
 /* The names of the settings that must have the same value on all nodes, terminated by NULL.
  * `weftctl join` copies their values from the node through which it joins. */
 extern const char *const options_agreed[];
+/* Returns those settings in the format of weftd.conf, with `range` as the range. */
+const char *options_agreed_text(const struct options *options, struct prefix range,
+				struct arena *arena);
 /* Returns the text given for a variable or its flag, or "" if the default applies. `options` must
  * come from options_gather(). */
 const char *options_value(const struct options *options, const char *variable);

@@ -339,3 +339,37 @@ const char *options_value(const struct options *options, const char *variable)
 					       options_flags.all[i].name);
 	return given ? given : value_of(options, variable);
 }
+
+static const char *trusted_networks_text(const struct config *config, struct arena *arena)
+{
+	const char *text = "";
+
+	for (size_t i = 0; i < config->trusted.n; i++) {
+		const struct ip_prefix *network = &config->trusted.items[i];
+
+		text = arena_printf(arena, "%s%s%s/%u", text, i ? "," : "",
+				    text_ip(TEXT_BUF(IP), network->ip.b, network->ip.len),
+				    network->len);
+	}
+	return text;
+}
+
+/* Two settings can differ from their configured text: the range may come from Kubernetes or may
+ * have grown, and trusted networks may come from several flags. */
+const char *options_agreed_text(const struct options *options, struct prefix range,
+				struct arena *arena)
+{
+	const char *text = "";
+
+	for (const char *const *name = options_agreed; *name; name++) {
+		const char *value = options_value(options, *name);
+		char range_text[TEXT_PREFIX_MAX];
+
+		if (strcmp(*name, "WEFT_RANGE") == 0)
+			value = text_prefix(range_text, range.ip, range.len);
+		else if (strcmp(*name, "WEFT_TRUSTED_NETWORK") == 0)
+			value = trusted_networks_text(&options->config, arena);
+		text = arena_printf(arena, "%s%s=%s\n", text, *name, value);
+	}
+	return text;
+}

@@ -325,6 +325,14 @@ static void prepare_request(struct agent *agent, struct request *request, struct
 	case REQUEST_K8S:
 		request->k8s = agent_k8s_settings(agent, request->k8s, arena);
 		break;
+	case REQUEST_COMMAND:
+		if (request->command->op == COMMAND_TOKEN) {
+			struct command *made = arena_memdup(arena, request->command, sizeof(*made));
+
+			made->token.terms = agent_join_terms(agent);
+			request->command = made;
+		}
+		break;
 	case REQUEST_ROTATE:
 		randombytes_buf(request->random, sizeof(request->random));
 		break;
@@ -367,11 +375,13 @@ static void serve_client(struct agent *agent, struct agent_client *client, struc
 	switch (asked->type) {
 	case LOCAL_FOR_CORE:
 		if (asked->request.type == REQUEST_STATUS && asked->request.status.with_peers)
-			asked->start = (struct status_start){ .n_arguments = o->n_arguments,
-							      .n_variables = o->n_variables,
-							      .arguments = o->arguments,
-							      .variables = o->variables,
-							      .origins = o->origins };
+			asked->start =
+				(struct status_start){ .n_arguments = o->n_arguments,
+						       .n_variables = o->n_variables,
+						       .arguments = o->arguments,
+						       .variables = o->variables,
+						       .origins = o->origins,
+						       .join_terms = agent_join_terms(agent) };
 		if (!agent->awaits_range)
 			agent_secret_received(agent, asked->secret);
 		ask_core(agent, client);

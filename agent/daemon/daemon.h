@@ -345,6 +345,8 @@ struct bytes agent_secret_line(const struct agent *agent, size_t key);
 void agent_secret_free(struct agent *agent);
 
 /* join.c: answering `weftctl join` */
+/* Returns the `terms` for a token that is made now. */
+struct hash agent_join_terms(const struct agent *agent);
 /* Answers a request from `weftctl join`. Writes nothing if the sender's join token is unknown or
  * wrong. Returns a description of the outcome for the caller to log. */
 const char *agent_join_answer(struct agent *agent, const uint8_t *preamble, struct bytes request,

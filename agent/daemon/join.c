@@ -2,7 +2,8 @@
 /*
  * Answers the request that `weftctl join` sends from a new machine. If the token is valid, the
  * reply contains the cluster's secret, settings and managers. Any node can answer: nothing is
- * stored, and the leader is not involved. wire/peer/peer.h defines the messages.
+ * stored, the leader is not involved, and the token lets the machine check the reply.
+ * wire/peer/peer.h defines the messages.
  */
 #include "daemon/daemon.h"
 
@@ -13,11 +14,28 @@
 #include "core/ledger/ledger.h"
 #include "wire/peer/peer.h"
 
+/* The secret has several keys while it is being rotated. We offer only the newest. */
+static size_t offered_key(const struct agent *agent)
+{
+	return agent->keyring.ids.n - 1;
+}
+
+struct hash agent_join_terms(const struct agent *agent)
+{
+	SCOPED_ARENA(arena);
+
+	if (agent->keyring.ids.n == 0)
+		return (struct hash){ 0 };
+	return join_terms(options_agreed_text(agent->options, core_range(agent->core), &arena),
+			  &agent->keyring.keys[offered_key(agent)]);
+}
+
 static enum join_code judge_request(const struct agent *agent, const struct token *token,
 				    const struct join_request *request, struct endpoint from)
 {
 	const struct peer_row *own = ledger_member(core_snapshot(agent->core), &request->uid);
 	enum token_state state = tokens_state(token, (uint32_t)time(NULL));
+	struct hash terms = agent_join_terms(agent);
 
 	from.port = agent->config.port;
 	if (state != TOKEN_VALID)
@@ -26,37 +44,12 @@ static enum join_code judge_request(const struct agent *agent, const struct toke
 		return JOIN_NODES_ONLY;
 	if (agent->keyring.ids.n == 0)
 		return JOIN_NOT_READY;
+	if (tokens_predate_leave(core_snapshot(agent->core), token, &request->uid))
+		return JOIN_HAS_LEFT;
+	if (!hash_eq(&terms, &token->terms))
+		return JOIN_OTHER_TERMS;
 	return !own && core_hears_name(agent->core, request->name, &from) ? JOIN_NAME_IN_USE
 									  : JOIN_WELCOME;
-}
-
-static const char *trusted_networks_text(const struct config *config, struct arena *arena)
-{
-	const char *text = "";
-
-	for (size_t i = 0; i < config->trusted.n; i++) {
-		const struct ip_prefix *network = &config->trusted.items[i];
-
-		text = arena_printf(arena, "%s%s%s/%u", text, i ? "," : "",
-				    text_ip(TEXT_BUF(IP), network->ip.b, network->ip.len),
-				    network->len);
-	}
-	return text;
-}
-
-/* Returns the value of a setting to send to a joining node. Two settings can differ from their
- * configured text: the range may come from Kubernetes or may have grown, and trusted networks may
- * come from several flags. */
-static const char *value_in_effect(const struct agent *agent, const char *variable,
-				   struct arena *arena)
-{
-	struct prefix range = core_range(agent->core);
-
-	if (strcmp(variable, "WEFT_RANGE") == 0)
-		return arena_strdup(arena, text_prefix(TEXT_BUF(PREFIX), range.ip, range.len));
-	if (strcmp(variable, "WEFT_TRUSTED_NETWORK") == 0)
-		return trusted_networks_text(&agent->config, arena);
-	return options_value(agent->options, variable);
 }
 
 static void fill_offer(const struct agent *agent, const struct token *token,
@@ -64,20 +57,14 @@ static void fill_offer(const struct agent *agent, const struct token *token,
 {
 	struct manager_keys managers =
 		managers_in_version(&core_snapshot(agent->core)->config, token->made_in);
-	struct writer settings = writer_to(offer->settings, sizeof(offer->settings) - 1);
-	/* The secret has several keys while it is being rotated. We offer only the newest. */
-	struct bytes line = agent_secret_line(agent, agent->keyring.ids.n - 1);
+	struct bytes line = agent_secret_line(agent, offered_key(agent));
 	SCOPED_ARENA(arena);
 
 	offer->cluster = *core_cluster(agent->core);
 	offer->managers = join_managers_encode(&managers);
 	snprintf(offer->secret, sizeof(offer->secret), "%.*s", (int)line.len, line.data);
-	for (const char *const *name = options_agreed; *name; name++) {
-		const char *text = arena_printf(&arena, "%s=%s\n", *name,
-						value_in_effect(agent, *name, &arena));
-
-		writer_put(&settings, text, strlen(text));
-	}
+	snprintf(offer->settings, sizeof(offer->settings), "%s",
+		 options_agreed_text(agent->options, core_range(agent->core), &arena));
 }
 
 const char *agent_join_answer(struct agent *agent, const uint8_t *preamble, struct bytes request,

@@ -10,7 +10,7 @@ import os
 from pathlib import Path
 
 CLUSTER = slice(48, 64)
-TOKEN = "0" * 32  # test/bench/stage.c has it too
+TOKEN = "0" * 64  # test/bench/stage.c has it too
 
 
 def crc32c(data):

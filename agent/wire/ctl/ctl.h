@@ -43,6 +43,7 @@ enum {
 struct status_start {
 	size_t n_arguments, n_variables;
 	const char *const *arguments, *const *variables, *const *origins;
+	struct hash join_terms; /* as in struct token */
 };
 
 /* Says who handles a request, and so which members of struct local_request are set. */

@@ -125,6 +125,7 @@ static const struct field_rule {
 	{ FIELD(Status, arguments), .omitted = true },
 	{ FIELD(Status, origins), .omitted = true },
 	{ FIELD(Status, variables), .omitted = true },
+	{ FIELD(Status, join_terms), .omitted = true },
 	{ FIELD(QueryNode, version), .key = "agent_version" },
 	{ FIELD(QueryNode, path_peer), .omitted = true },
 	{ FIELD(QueryNode, path_state), .omitted = true },

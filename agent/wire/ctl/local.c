@@ -135,6 +135,7 @@ static Weft__Local__Status *status_with_start(const Weft__Local__Status *of_core
 	status->n_origins = status->n_variables = start->n_variables;
 	status->variables = protobuf_borrow_strings(start->variables);
 	status->origins = protobuf_borrow_strings(start->origins);
+	status->join_terms = protobuf_borrow_bytes(&start->join_terms, sizeof(start->join_terms));
 	return status;
 }
 

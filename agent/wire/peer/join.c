@@ -42,49 +42,58 @@ struct manager_keys join_managers_decode(const struct join_managers *managers)
 	return decoded;
 }
 
-void join_token_pin(struct join_token *token, const struct uuid *cluster,
-		    const struct manager_keys *managers)
+struct hash join_terms(const char *settings, const struct keyring_key *secret)
 {
-	struct join_managers encoded = join_managers_encode(managers);
+	struct hash terms;
+
+	(void)crypto_generichash(terms.b, sizeof(terms.b), (const uint8_t *)settings,
+				 strlen(settings), secret->psk, sizeof(secret->psk));
+	return terms;
+}
+
+void join_token_pin(struct join_token *token, const struct uuid *cluster,
+		    const struct manager_keys *managers, const struct hash *terms)
+{
+	struct {
+		struct join_managers managers;
+		struct hash terms;
+	} pinned = { join_managers_encode(managers), *terms };
 	struct hash hash;
 
-	(void)crypto_generichash(hash.b, sizeof(hash.b), (const uint8_t *)&encoded, sizeof(encoded),
+	(void)crypto_generichash(hash.b, sizeof(hash.b), (const uint8_t *)&pinned, sizeof(pinned),
 				 cluster->b, sizeof(cluster->b));
 	memcpy(token->cluster, cluster->b, sizeof(token->cluster));
 	memcpy(token->pin, hash.b, sizeof(token->pin));
 }
 
-static bool is_pinned(const struct join_token *token)
-{
-	return !sodium_is_zero(token->pin, sizeof(token->pin));
-}
-
 const char *join_token_text(char buf[static TEXT_TOKEN_MAX], const struct join_token *token)
 {
-	return text_hex(buf, (const uint8_t *)token,
-			is_pinned(token) ? sizeof(*token) : sizeof(token->seed));
+	return text_hex(buf, (const uint8_t *)token, sizeof(*token));
 }
 
 bool join_token_parse(const char *text, struct join_token *ret)
 {
-	*ret = (struct join_token){ 0 };
-	if (strlen(text) == 2 * sizeof(ret->seed))
-		return text_parse_hex(text, ret->seed, sizeof(ret->seed), NULL) == 0;
-	return text_parse_hex(text, (uint8_t *)ret, sizeof(*ret), NULL) == 0 && is_pinned(ret);
+	return text_parse_hex(text, (uint8_t *)ret, sizeof(*ret), NULL) == 0;
 }
 
 bool join_token_fits(const struct join_token *token, const struct uuid *cluster)
 {
-	return !is_pinned(token) || memcmp(token->cluster, cluster->b, sizeof(token->cluster)) == 0;
+	return memcmp(token->cluster, cluster->b, sizeof(token->cluster)) == 0;
 }
 
 bool join_token_trusts(const struct join_token *token, const struct join_offer *offer)
 {
 	struct manager_keys managers = join_managers_decode(&offer->managers);
 	struct join_token expected = *token;
+	struct keyring secret;
+	struct hash terms;
 
-	join_token_pin(&expected, &offer->cluster, &managers);
-	return !is_pinned(token) || memcmp(token, &expected, sizeof(expected)) == 0;
+	if (keyring_decode(bytes_of(offer->secret), "", &secret, &(struct err){ 0 }) < 0)
+		return false;
+	terms = join_terms(offer->settings, &secret.keys[0]);
+	sodium_memzero(&secret, sizeof(secret));
+	join_token_pin(&expected, &offer->cluster, &managers, &terms);
+	return memcmp(token, &expected, sizeof(expected)) == 0;
 }
 
 /* ---- the admission file */
@@ -179,6 +188,6 @@ bool join_read_offer(struct join *join, struct bytes answer, struct join_offer *
 	struct writer w = writer_to(ret, sizeof(*ret));
 
 	return answer.len == JOIN_ANSWER_LEN && noise_read(&join->noise, answer, &w) &&
-	       ret->code <= JOIN_NOT_READY && ret->managers.n <= MANAGERS_MAX &&
+	       ret->code <= JOIN_HAS_LEFT && ret->managers.n <= MANAGERS_MAX &&
 	       !ret->secret[sizeof(ret->secret) - 1] && !ret->settings[sizeof(ret->settings) - 1];
 }

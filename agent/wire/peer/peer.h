@@ -390,13 +390,13 @@ bool peer_datagram_decode(struct bytes head, size_t len, struct datagram *ret);
 #define ADMISSION_FILE      "admission"
 #define ADMISSION_NEXT_FILE "admission-next"
 
-/* The token that a user passes to `weftctl join`, written as these bytes in hexadecimal. A token
- * that the operator has chosen in advance consists of `seed` alone. */
+/* The token that a user passes to `weftctl join`, written as these bytes in hexadecimal. */
 struct join_token {
 	uint8_t seed[16];
 	uint8_t cluster[4]; /* the first bytes of the cluster's UUID */
-	/* A hash of the cluster's UUID and of its managers' keys when the token was created. The
-	 * joining machine uses it to verify the list of managers that it is sent. */
+	/* A hash of all that the joining machine will store: the cluster's UUID, its managers'
+	 * keys, its settings and its secret. The manager computes it, so the member that answers
+	 * the request need not be trusted. */
 	uint8_t pin[12];
 };
 
@@ -407,6 +407,8 @@ enum join_code {
 	JOIN_NAME_IN_USE,
 	JOIN_NODES_ONLY,
 	JOIN_NOT_READY,
+	JOIN_OTHER_TERMS, /* the member's settings or secret are not those that the token pins */
+	JOIN_HAS_LEFT,    /* the joining node has left the cluster since the token was made */
 };
 
 /* The joining machine sends a request, and the member replies with an offer. Both structs contain
@@ -445,8 +447,10 @@ struct join {
 };
 
 struct sign_key join_token_key(const struct join_token *token);
+/* Returns the `terms` of a struct token. `settings` is in the format of an offer. */
+struct hash join_terms(const char *settings, const struct keyring_key *secret);
 void join_token_pin(struct join_token *token, const struct uuid *cluster,
-		    const struct manager_keys *managers);
+		    const struct manager_keys *managers, const struct hash *terms);
 const char *join_token_text(char buf[static TEXT_TOKEN_MAX], const struct join_token *token);
 bool join_token_parse(const char *text, struct join_token *ret);
 bool join_token_fits(const struct join_token *token, const struct uuid *cluster);

@@ -30,8 +30,8 @@ def skip_without(program, purpose):
 
 @pytest.fixture
 def validate(tmp_path):
-    """Returns Vagrant's complaints. It runs in a copy, because the Vagrantfile writes a secret
-    beside itself."""
+    """Returns Vagrant's complaints. It runs in a copy, because Vagrant writes files beside the
+    Vagrantfile."""
     def run(directory=".", **settings):
         done = subprocess.run(
             ["vagrant", "validate"], cwd=top / directory, text=True, capture_output=True,

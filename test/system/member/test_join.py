@@ -94,20 +94,24 @@ class TestWithTokens:
         n1.weftctl("token", "revoke", n1.weftctl_json("token", "list")["tokens"][-1]["id"])
         refusal_of(n2, *join)
 
-    @pytest.mark.parametrize("line", ["none", "password:chosen by the liar"])
-    def test_offer_without_a_real_key_is_refused(self, cluster, screen, line):
+    @pytest.mark.parametrize("forged", ["another key", "no key", "settings"])
+    def test_member_cannot_forge_the_offer(self, cluster, forged):
         def edit(offer):
-            assert key in offer
-            return offer.replace(key, line.encode().ljust(len(key), b"\0"))
+            key = n1.run("cat", OWN_SECRET).strip().encode()
+            true, false = {
+                "another key": (key, secrets.token_hex(32).encode()),
+                "no key": (key, b"none".ljust(len(key), b"\0")),
+                "settings": (b"VXLAN_PORT=7001", b"VXLAN_PORT=7002")}[forged]
+            assert true in offer
+            return offer.replace(true, false)
         n1, n2, _ = cluster.nodes
         liar, token = f"{UNDERLAY}.1", n1.invitation()[2]
-        key = n1.run("cat", OWN_SECRET).strip().encode()
         with insider.editing_offer(cluster.router, liar, n1, 7000, token, edit):
-            screen(refusal_of(n2, "join", f"{liar}:7000", token))
+            assert "does not vouch" in refusal_of(n2, "join", f"{liar}:7000", token)
 
     def test_wrong_port_is_named(self, cluster, screen):
         n1, n2, _ = cluster.nodes
-        screen(refusal_of(n2, "join", n1.address, n1.invitation()[2], code=4))
+        screen(refusal_of(n2, "join", n1.address, n1.invitation()[2]))
 
     @pytest.mark.parametrize(("fault", "repair"), [
         pytest.param("hostname n1", "hostname n2", id="name in use"),
@@ -190,16 +194,15 @@ class TestWithTokens:
         assert n1.agent.status()["cluster_uuid"] == n2.agent.status()["cluster_uuid"]
 
 
-class TestWithChosenToken:
+class TestWithLastingToken:
     @pytest.fixture(scope="class")
     def cluster(self):
         with Cluster(2, start=False) as made:
-            token = secrets.token_hex(16)
+            n1, n2 = made.nodes
             for node in made.nodes:
                 node.install()
-                node.run("tee", TOKEN_FILE, stdin=f"{token}\n")
-            made.nodes[0].enrol("init", made.nodes[0].address, "--token", TOKEN_FILE,
-                                "--ttl", "forever")
+            n1.enrol("init", n1.address)
+            n2.run("tee", TOKEN_FILE, stdin=n1.invitation("--ttl", "forever")[-1])
             yield made
 
     def test_node_joins_and_leaves_by_a_reset(self, cluster):

@@ -6,15 +6,19 @@
  *
  * It never talks to the agent. All its data is in one sorted text file, which the agent replaces on
  * each change (weft/containers.h) and table.c searches in place. answer.c decides how to answer a
- * query, and does no I/O. The C library's resolver parses the messages, and forwards queries for
- * external names (forward.c).
+ * query, and does no I/O. The C library's resolver parses the messages. forward.c passes queries
+ * for external names on to another server.
  *
- * A single process answers UDP queries from the table (server.c). It forks for anything that may
- * block: a TCP connection, or a query to another server.
+ * A single process serves all clients, and never blocks (server.c). No client can keep it from the
+ * others: each gets only a share of the queries that may wait at once, and the agent's nftables
+ * rules limit the rate at which a container's queries reach the socket.
  *
  * Each line of the table has a key, a scope and a value, such as the name, network and address in
  * "db shop 10.32.0.2". A client here is whoever sent a query.
  */
+#include <netinet/in.h>
+#include <poll.h>
+
 #include "base/bytes.h"
 #include "core/api/types.h"
 
@@ -55,11 +59,52 @@ bool answer_serves(struct bytes table, const struct ip *client);
  * least 512 bytes. If the answers do not fit, the DNS truncation flag is set. */
 enum answer_step answer_query(struct bytes table, const struct query *query, struct writer *reply);
 
+/* ---- frame.c: DNS messages over TCP */
+
+enum progress { PROGRESS_WAITS, PROGRESS_DONE, PROGRESS_FAILED };
+
+/* A message with its length before it. A zeroed frame is empty. */
+struct frame {
+	uint8_t *data; /* owned */
+	size_t len;
+	size_t done; /* the number of bytes read or written so far */
+};
+
+void frame_clear(struct frame *frame);
+void frame_fill(struct frame *frame, struct bytes message);
+struct bytes frame_message(const struct frame *frame);
+/* Call these whenever the socket is ready, for as long as they return PROGRESS_WAITS. Reading
+ * begins with an empty frame, and fails if the message has more than `max` bytes. */
+enum progress frame_read(struct frame *frame, int fd, size_t max);
+enum progress frame_write(struct frame *frame, int fd);
+
 /* ---- forward.c: passing queries for external names to another server */
 
-/* Forwards the query to the host's or Docker's DNS server, as `step` says, and waits for the reply.
- * Returns the reply's length, or 0 if the query failed or the reply exceeds `size`. */
-size_t forward_query(const struct query *query, enum answer_step step, uint8_t *reply, size_t size);
+enum { FORWARD_SERVERS_MAX = 3 };
+
+struct forward {
+	struct pollfd socket; /* what the present try waits for; `fd` is -1 if there is none */
+	struct instant until; /* when the present try ends */
+	struct frame frame;   /* after PROGRESS_DONE, the reply */
+	union forward_server {
+		struct sockaddr any;
+		struct sockaddr_in v4;
+		struct sockaddr_in6 v6;
+	} servers[FORWARD_SERVERS_MAX];
+	size_t n_servers, tries_left;
+	size_t next; /* the server for the next try, modulo n_servers */
+	int timeout_ms;
+	bool by_tcp;
+};
+
+/* Sends the query to the host's or Docker's DNS server, as `step` says. While the result is
+ * PROGRESS_WAITS, call forward_continue() when `socket` is ready or `until` has come. In any case,
+ * call forward_end() afterwards. */
+enum progress forward_begin(struct forward *forward, const struct query *query,
+			    enum answer_step step, struct instant now);
+enum progress forward_continue(struct forward *forward, const struct query *query, bool is_ready,
+			       struct instant now);
+void forward_end(struct forward *forward);
 
 /* ---- server.c: the main loop */
 

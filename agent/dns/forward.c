@@ -1,35 +1,150 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Forwards a query with the C library's resolver, which rereads /etc/resolv.conf each time.
- * Containers therefore always use the host's current servers, order and timeouts. */
+/* Forwards a query without blocking. The C library reads /etc/resolv.conf for each query, so
+ * containers always use the host's current servers, order and timeouts. Each try has a socket of
+ * its own, and so a random source port. */
 #include "dns/dns.h"
 
+#include <errno.h>
+#include <poll.h>
 #include <resolv.h>
+#include <unistd.h>
 
 #include "weft/containers.h"
+
+static void read_settings(struct forward *forward, const struct query *query)
+{
+	struct __res_state resolver = { 0 };
+
+	if (res_ninit(&resolver) < 0)
+		return;
+	for (int i = 0; i < resolver.nscount && i < FORWARD_SERVERS_MAX; i++) {
+		/* glibc keeps the address of an IPv6 server in a second list. */
+		if (resolver.nsaddr_list[i].sin_family == AF_INET)
+			forward->servers[forward->n_servers++].v4 = resolver.nsaddr_list[i];
+		else if (resolver._u._ext.nsaddrs[i])
+			forward->servers[forward->n_servers++].v6 = *resolver._u._ext.nsaddrs[i];
+	}
+	forward->next = resolver.options & RES_ROTATE ? query->turn : 0;
+	forward->tries_left =
+		forward->n_servers * (size_t)(resolver.retry > 0 ? resolver.retry : 1);
+	forward->timeout_ms = 1000 * (resolver.retrans > 0 ? resolver.retrans : 1);
+	forward->by_tcp |= (resolver.options & RES_USEVC) != 0;
+	res_nclose(&resolver);
+}
 
 /* Directs the query to the resolver that Docker runs inside the asking container.
  * plugin/sandbox_dns.c makes that resolver reachable at the container's address, on
  * WEFT_DNS_DOCKER_PORT. */
-static void use_docker(struct __res_state *resolver, const struct ip *container)
+static void use_docker(struct forward *forward, const struct ip *container)
 {
-	resolver->nsaddr_list[0] = (struct sockaddr_in){ AF_INET,
-							 htons(WEFT_DNS_DOCKER_PORT),
-							 { htonl(ip_last4(container)) } };
-	resolver->nscount = 1;
-	resolver->retry = 1;
+	forward->servers[0].v4 = (struct sockaddr_in){ AF_INET,
+						       htons(WEFT_DNS_DOCKER_PORT),
+						       { htonl(ip_last4(container)) } };
+	forward->n_servers = forward->tries_left = 1;
 }
 
-size_t forward_query(const struct query *query, enum answer_step step, uint8_t *reply, size_t size)
+void forward_end(struct forward *forward)
 {
-	struct __res_state resolver = { 0 };
-	int len;
+	if (forward->socket.fd >= 0)
+		close(forward->socket.fd);
+	forward->socket.fd = -1;
+	frame_clear(&forward->frame);
+}
 
-	if (res_ninit(&resolver) < 0)
-		return 0;
-	resolver.options |= query->by_tcp ? RES_USEVC : RES_IGNTC;
+static bool ask_server(struct forward *forward, const struct query *query)
+{
+	const union forward_server *server =
+		&forward->servers[forward->next++ % forward->n_servers];
+	int type = forward->by_tcp ? SOCK_STREAM : SOCK_DGRAM;
+	int fd = socket(server->any.sa_family, type | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+
+	/* In TIME_WAIT, one container's connections would use up the host's ports. */
+	(void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &(struct linger){ .l_onoff = 1 },
+			 sizeof(struct linger));
+	forward->socket = (struct pollfd){ fd, forward->by_tcp ? POLLOUT : POLLIN };
+	if (connect(fd, &server->any, sizeof(*server)) < 0 && errno != EINPROGRESS)
+		return false;
+	if (!forward->by_tcp)
+		return send(fd, query->message.data, query->message.len, 0) > 0;
+	frame_fill(&forward->frame, query->message);
+	return true;
+}
+
+static enum progress try_next(struct forward *forward, const struct query *query,
+			      struct instant now)
+{
+	while (forward->tries_left > 0) {
+		forward->tries_left--;
+		forward_end(forward);
+		forward->until = instant_add_ms(now, forward->timeout_ms);
+		if (ask_server(forward, query))
+			return PROGRESS_WAITS;
+	}
+	return PROGRESS_FAILED;
+}
+
+enum progress forward_begin(struct forward *forward, const struct query *query,
+			    enum answer_step step, struct instant now)
+{
+	*forward = (struct forward){ .socket.fd = -1, .by_tcp = query->by_tcp };
+	read_settings(forward, query);
 	if (step == ANSWER_ASK_DOCKER)
-		use_docker(&resolver, &query->client);
-	len = res_nsend(&resolver, query->message.data, (int)query->message.len, reply, (int)size);
-	res_nclose(&resolver);
-	return len > 0 && (size_t)len <= size ? (size_t)len : 0;
+		use_docker(forward, &query->client);
+	return try_next(forward, query, now);
+}
+
+static bool is_reply_to(struct bytes message, const struct query *query)
+{
+	return message.len >= NS_HFIXEDSZ && (message.data[2] & 0x80) &&
+	       memcmp(message.data, query->message.data, NS_INT16SZ) == 0;
+}
+
+static enum progress receive_datagram(struct forward *forward, const struct query *query)
+{
+	uint8_t data[NS_MAXMSG];
+	ssize_t len = recv(forward->socket.fd, data, sizeof(data), 0);
+
+	if (len < 0)
+		return errno == EAGAIN ? PROGRESS_WAITS : PROGRESS_FAILED;
+	if (!is_reply_to((struct bytes){ data, (size_t)len }, query))
+		return PROGRESS_WAITS;
+	frame_fill(&forward->frame, (struct bytes){ data, (size_t)len });
+	return PROGRESS_DONE;
+}
+
+static enum progress talk_by_tcp(struct forward *forward)
+{
+	enum progress progress;
+
+	if (forward->socket.events == POLLIN)
+		return frame_read(&forward->frame, forward->socket.fd, NS_MAXMSG);
+	progress = frame_write(&forward->frame, forward->socket.fd);
+	if (progress != PROGRESS_DONE)
+		return progress;
+	frame_clear(&forward->frame);
+	forward->socket.events = POLLIN;
+	return PROGRESS_WAITS;
+}
+
+/* As in the C library, these codes mean that another server might know better. */
+static bool is_final(struct bytes reply, const struct query *query)
+{
+	unsigned code = is_reply_to(reply, query) ? reply.data[3] & 0xf : ns_r_servfail;
+
+	return code != ns_r_servfail && code != ns_r_notimpl && code != ns_r_refused;
+}
+
+enum progress forward_continue(struct forward *forward, const struct query *query, bool is_ready,
+			       struct instant now)
+{
+	enum progress progress = PROGRESS_WAITS;
+
+	if (is_ready)
+		progress = forward->by_tcp ? talk_by_tcp(forward)
+					   : receive_datagram(forward, query);
+	if (progress == PROGRESS_DONE && is_final(frame_message(&forward->frame), query))
+		return PROGRESS_DONE;
+	if (progress == PROGRESS_WAITS && !instant_reached(now, forward->until))
+		return PROGRESS_WAITS;
+	return try_next(forward, query, now);
 }

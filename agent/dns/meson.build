@@ -7,7 +7,7 @@ dns_dep = declare_dependency(
 	include_directories: dns_include,
 	dependencies: [base_dep, cc.find_library('resolv')])
 
-weft_dns = executable('weft-dns', 'forward.c', 'main.c', 'server.c',
+weft_dns = executable('weft-dns', 'forward.c', 'frame.c', 'main.c', 'server.c',
 	dependencies: [dns_dep, io_dep],
 	link_with: version_lib,
 	link_args: '-Wl,--gc-sections',

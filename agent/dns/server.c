@@ -1,30 +1,49 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The main loop of weft-dns, the DNS server for container names (dns.h). It answers UDP queries
- * from the table, a file of names and containers that the agent writes. It forks a child for
- * anything that may block, such as a TCP connection or a forwarded query. A client here is whoever
- * sent a query. */
+ * from the table, a file of names and containers that the agent writes. Anything that has to wait,
+ * such as a TCP connection or a forwarded query, becomes a job. A client here is whoever sent a
+ * query. */
 #include "dns/dns.h"
 
 #include <arpa/nameser.h>
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <netinet/in.h>
-#include <poll.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/xalloc.h"
+#include "io/os/loop.h"
 #include "io/os/sockaddr.h"
 
 enum {
-	CHILDREN_MAX = 512,
-	CHILD_S = 15, /* a child's time limit for each query */
-	REAP_MS = 1000,
+	JOBS_MAX = 500, /* each may have two sockets, and a process usually gets 1024 */
+	JOB_MS = 15000, /* the time limit for reading a query, and again for answering it */
 	LATER_MS = 20,
-	LATER_TIMES = 200,
+	PATIENCE_MS = 4000, /* how long a query waits for its container to appear in the table */
 	QUERY_MAX = 4096,
+	DATAGRAMS_AT_ONCE = 64,
+};
+
+/*
+ * A job over UDP begins with a query, and ends with its reply. One over TCP goes round:
+ *
+ *   READING -> LOOKING -> FORWARDING -> WRITING -> READING
+ *                 '-----------------------^
+ */
+enum job_state { JOB_READING, JOB_LOOKING, JOB_FORWARDING, JOB_WRITING, JOB_OVER };
+
+struct job {
+	enum job_state state;
+	int fd; /* the client's TCP connection, or -1 */
+	struct sockaddr_storage from;
+	struct query query; /* its message is in `asked` */
+	struct frame asked, reply;
+	struct forward forward;
+	struct instant since; /* when the query arrived, or the wait for it began */
 };
 
 struct server {
@@ -32,11 +51,9 @@ struct server {
 	const char *path;
 	struct bytes table; /* the file's content, mapped with mmap() */
 	ino_t inode;
-	size_t n_children;
-	struct child {
-		pid_t pid;
-		struct ip client;
-	} children[CHILDREN_MAX];
+	struct instant now;
+	size_t n_jobs;
+	struct job *jobs[JOBS_MAX];
 };
 
 /* The agent replaces the file and never modifies it, so a new inode means a new table. If the file
@@ -69,136 +86,221 @@ static struct query query_from(const struct sockaddr_storage *from)
 	return (struct query){ .client = endpoint_ip(&client), .turn = client.port };
 }
 
-/* ---- child processes for queries that may block */
+/* ---- jobs */
 
-static void reap_children(struct server *server)
+/* Returns NULL if the client has too many jobs. Its query is then dropped, and it has to retry. */
+static struct job *add_job(struct server *server, const struct sockaddr_storage *from, int fd)
 {
-	for (pid_t pid; server->n_children > 0 && (pid = waitpid(-1, NULL, WNOHANG)) > 0;)
-		for (size_t i = 0; i < server->n_children; i++)
-			if (server->children[i].pid == pid)
-				server->children[i] = server->children[--server->n_children];
-}
-
-/* Forks a child to serve `client`, and returns true in the child. If there are too many children
- * already, the query is dropped and the client has to retry. */
-static bool fork_child(struct server *server, const struct ip *client)
-{
+	struct job job = { .fd = fd,
+			   .from = *from,
+			   .query = query_from(from),
+			   .forward.socket.fd = -1,
+			   .since = server->now };
 	size_t n_own = 0;
-	pid_t pid;
 
-	for (size_t i = 0; i < server->n_children; i++)
-		n_own += ip_eq(&server->children[i].client, client);
-	/* A client gets another child only while the free slots number more than three times those
-	 * it already uses, so that a few clients cannot starve the others. */
-	if (3 * n_own >= CHILDREN_MAX - server->n_children)
-		return false;
-	pid = fork();
-	if (pid > 0)
-		server->children[server->n_children++] = (struct child){ pid, *client };
-	if (pid != 0)
-		return false;
-	close(server->tcp);
-	alarm(CHILD_S);
-	return true;
+	for (size_t i = 0; i < server->n_jobs; i++)
+		n_own += ip_eq(&server->jobs[i]->query.client, &job.query.client);
+	/* A client gets another job only while the free slots number more than three times those it
+	 * already uses, so that a few clients cannot starve the others. */
+	if (3 * n_own >= JOBS_MAX - server->n_jobs)
+		return NULL;
+	job.query.by_tcp = fd >= 0;
+	return server->jobs[server->n_jobs++] = xmemdup(&job, sizeof(job));
 }
 
-/* Answers a query in a child process, forwarding it if necessary. A new container may send a query
- * before the agent has added its details to the table, so we retry for a while. The result is valid
- * until the next call. */
-static struct bytes answer_patiently(struct server *server, const struct query *query)
+static void remove_job(struct server *server, size_t index)
 {
-	static uint8_t own[NS_MAXMSG], forwarded[NS_MAXMSG];
-	enum answer_step step = ANSWER_LATER;
-	struct writer reply;
-	size_t len = 0;
+	struct job *job = server->jobs[index];
 
-	for (int i = 0; i < LATER_TIMES && step == ANSWER_LATER; i++) {
-		(void)poll(NULL, 0, i > 0 ? LATER_MS : 0);
-		reply = writer_to(own, query->by_tcp ? sizeof(own) : NS_PACKETSZ);
-		step = answer_query(current_table(server), query, &reply);
-	}
-	if (step == ANSWER_ASK_HOST || step == ANSWER_ASK_DOCKER)
-		len = forward_query(query, step, forwarded, sizeof(forwarded));
-	return len > 0 ? (struct bytes){ forwarded, len } : writer_bytes(&reply);
+	if (job->fd >= 0)
+		close(job->fd);
+	forward_end(&job->forward);
+	frame_clear(&job->asked);
+	frame_clear(&job->reply);
+	free(job);
+	server->jobs[index] = server->jobs[--server->n_jobs];
 }
 
-/* ---- serving queries over UDP */
+static void send_datagram(const struct server *server, const struct sockaddr_storage *to,
+			  struct bytes reply)
+{
+	(void)sendto(server->udp, reply.data, reply.len, 0, (const struct sockaddr *)to,
+		     sizeof(*to));
+}
 
-static void serve_datagram(struct server *server)
+/* ---- the steps of a job, each of which returns its next state */
+
+static enum job_state write_reply(const struct server *server, struct job *job)
+{
+	enum progress progress;
+
+	if (job->fd < 0) {
+		send_datagram(server, &job->from, frame_message(&job->reply));
+		return JOB_OVER;
+	}
+	progress = frame_write(&job->reply, job->fd);
+	if (progress != PROGRESS_DONE)
+		return progress == PROGRESS_WAITS ? JOB_WRITING : JOB_OVER;
+	frame_clear(&job->asked);
+	job->query.turn++;
+	job->since = server->now;
+	return JOB_READING;
+}
+
+/* Until a server has answered, job->reply holds a SERVFAIL. */
+static enum job_state follow_forward(const struct server *server, struct job *job,
+				     enum progress progress)
+{
+	if (progress == PROGRESS_WAITS)
+		return JOB_FORWARDING;
+	if (progress == PROGRESS_DONE)
+		frame_fill(&job->reply, frame_message(&job->forward.frame));
+	forward_end(&job->forward);
+	return write_reply(server, job);
+}
+
+/* A new container may send a query before the agent has added its details to the table, so we
+ * look again for a while. */
+static enum job_state look_up(struct server *server, struct job *job)
+{
+	static uint8_t room[NS_MAXMSG];
+	struct writer reply = writer_to(room, job->query.by_tcp ? sizeof(room) : NS_PACKETSZ);
+	enum answer_step step;
+
+	job->query.message = frame_message(&job->asked);
+	step = answer_query(server->table, &job->query, &reply);
+	if (step == ANSWER_IGNORE)
+		return JOB_OVER;
+	if (step == ANSWER_LATER && instant_diff_ms(server->now, job->since) < PATIENCE_MS)
+		return JOB_LOOKING;
+	frame_fill(&job->reply, writer_bytes(&reply));
+	if (step != ANSWER_ASK_HOST && step != ANSWER_ASK_DOCKER)
+		return write_reply(server, job);
+	return follow_forward(server, job,
+			      forward_begin(&job->forward, &job->query, step, server->now));
+}
+
+static enum job_state read_query(struct server *server, struct job *job)
+{
+	enum progress progress = frame_read(&job->asked, job->fd, QUERY_MAX);
+
+	if (progress != PROGRESS_DONE)
+		return progress == PROGRESS_WAITS ? JOB_READING : JOB_OVER;
+	job->since = server->now;
+	return look_up(server, job);
+}
+
+static enum job_state advance_job(struct server *server, struct job *job, bool is_ready)
+{
+	if (instant_diff_ms(server->now, job->since) >= JOB_MS)
+		return JOB_OVER;
+	switch (job->state) {
+	case JOB_READING:
+		return is_ready ? read_query(server, job) : JOB_READING;
+	case JOB_LOOKING:
+		return look_up(server, job);
+	case JOB_FORWARDING:
+		return follow_forward(server, job,
+				      forward_continue(&job->forward, &job->query, is_ready,
+						       server->now));
+	case JOB_WRITING:
+		return is_ready ? write_reply(server, job) : JOB_WRITING;
+	case JOB_OVER:
+		break;
+	}
+	return JOB_OVER;
+}
+
+/* ---- new queries and connections */
+
+static bool serve_datagram(struct server *server)
 {
 	uint8_t message[QUERY_MAX], room[NS_PACKETSZ];
 	struct writer reply = writer_to(room, sizeof(room));
-	struct sockaddr_storage from;
-	struct sockaddr *to = (struct sockaddr *)&from;
-	socklen_t from_len = sizeof(from);
-	ssize_t len = recvfrom(server->udp, message, sizeof(message), 0, to, &from_len);
+	struct sockaddr_storage from = { 0 };
+	ssize_t len = recvfrom(server->udp, message, sizeof(message), 0, (struct sockaddr *)&from,
+			       &(socklen_t){ sizeof(from) });
 	enum answer_step step;
 	struct query query;
+	struct job *job;
 
-	if (len <= 0)
-		return;
+	if (len < 0)
+		return false;
 	query = query_from(&from);
 	query.message = (struct bytes){ message, (size_t)len };
 	step = answer_query(current_table(server), &query, &reply);
 	if (step == ANSWER_REPLY) {
-		(void)sendto(server->udp, room, reply.len, 0, to, from_len);
-	} else if (step != ANSWER_IGNORE && fork_child(server, &query.client)) {
-		struct bytes late = answer_patiently(server, &query);
-
-		_exit(sendto(server->udp, late.data, late.len, 0, to, from_len) < 0);
+		send_datagram(server, &from, writer_bytes(&reply));
+	} else if (step != ANSWER_IGNORE && (job = add_job(server, &from, -1))) {
+		frame_fill(&job->asked, query.message);
+		job->state = look_up(server, job);
 	}
-}
-
-/* ---- serving queries over TCP */
-
-static bool serve_framed(struct server *server, int fd, struct query query)
-{
-	uint8_t message[QUERY_MAX];
-	struct bytes reply;
-	uint16_t len;
-
-	if (recv(fd, &len, sizeof(len), MSG_WAITALL) != sizeof(len) ||
-	    ntohs(len) > sizeof(message) ||
-	    recv(fd, message, ntohs(len), MSG_WAITALL) != ntohs(len))
-		return false;
-	alarm(CHILD_S);
-	query.by_tcp = true;
-	query.message = (struct bytes){ message, ntohs(len) };
-	reply = answer_patiently(server, &query);
-	len = htons((uint16_t)reply.len);
-	return reply.len > 0 && send(fd, &len, sizeof(len), MSG_MORE) > 0 &&
-	       send(fd, reply.data, reply.len, 0) > 0;
+	return true;
 }
 
 static void serve_connection(struct server *server)
 {
-	struct sockaddr_storage from;
-	int fd = accept(server->tcp, (struct sockaddr *)&from, &(socklen_t){ sizeof(from) });
+	struct sockaddr_storage from = { 0 };
+	int fd = accept4(server->tcp, (struct sockaddr *)&from, &(socklen_t){ sizeof(from) },
+			 SOCK_NONBLOCK);
 	struct query query;
 
 	if (fd < 0)
 		return;
 	query = query_from(&from);
-	if (answer_serves(current_table(server), &query.client) &&
-	    fork_child(server, &query.client)) {
-		close(server->udp);
-		while (serve_framed(server, fd, query))
-			query.turn++;
-		_exit(EXIT_SUCCESS);
+	if (!answer_serves(server->table, &query.client) || !add_job(server, &from, fd))
+		close(fd);
+}
+
+/* ---- the loop */
+
+/* Returns the socket for which the job waits, and lowers *wait_ms to the time until it must run
+ * anyway. */
+static struct pollfd plan_job(const struct server *server, const struct job *job, int64_t *wait_ms)
+{
+	struct instant due = instant_add_ms(job->since, JOB_MS);
+	struct pollfd socket = { job->fd, job->state == JOB_READING ? POLLIN : POLLOUT };
+
+	assert(job->state != JOB_OVER);
+	if (job->state == JOB_LOOKING) {
+		due = instant_add_ms(server->now, LATER_MS);
+		socket.fd = -1;
+	} else if (job->state == JOB_FORWARDING) {
+		due = instant_min(due, job->forward.until);
+		socket = job->forward.socket;
 	}
-	close(fd);
+	*wait_ms = MIN(*wait_ms, MAX(instant_diff_ms(due, server->now), 0) + 1);
+	return socket;
+}
+
+static bool run_turn(struct server *server)
+{
+	struct pollfd fds[2 + JOBS_MAX] = { { server->udp, POLLIN }, { server->tcp, POLLIN } };
+	int64_t wait_ms = JOB_MS + 1;
+
+	for (size_t i = 0; i < server->n_jobs; i++)
+		fds[2 + i] = plan_job(server, server->jobs[i], &wait_ms);
+	if (poll(fds, 2 + server->n_jobs, server->n_jobs > 0 ? (int)wait_ms : -1) < 0)
+		return errno == EINTR;
+	server->now = loop_now();
+	(void)current_table(server);
+	for (size_t i = 0; i < server->n_jobs; i++)
+		server->jobs[i]->state =
+			advance_job(server, server->jobs[i], fds[2 + i].revents != 0);
+	for (int i = 0; fds[0].revents && i < DATAGRAMS_AT_ONCE && serve_datagram(server); i++)
+		continue;
+	if (fds[1].revents)
+		serve_connection(server);
+	for (size_t i = server->n_jobs; i-- > 0;)
+		if (server->jobs[i]->state == JOB_OVER)
+			remove_job(server, i);
+	return true;
 }
 
 void server_run(int udp, int tcp, const char *table_path)
 {
 	struct server server = { udp, tcp, table_path };
-	struct pollfd fds[] = { { udp, POLLIN }, { tcp, POLLIN } };
 
-	while (poll(fds, 2, server.n_children > 0 ? REAP_MS : -1) >= 0 || errno == EINTR) {
-		reap_children(&server);
-		if (fds[0].revents)
-			serve_datagram(&server);
-		if (fds[1].revents)
-			serve_connection(&server);
-	}
+	while (run_turn(&server))
+		continue;
 }

@@ -1,9 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Containers without a runtime, which get the labels that the plugins give, and a DNS client."""
+"""Containers without a runtime, which get the labels that the plugins give, a DNS client, and a
+fake server for outside names."""
 
+import contextlib
 import ipaddress
+import select
 import socket
 import struct
+import threading
 
 from wefttest import NotYet, traffic, wait_until
 from wefttest.pod import cni_config
@@ -67,3 +71,46 @@ def ask(place, name, kind="A", server=GATEWAY, tcp=False):
 def wait_answer(place, name, wanted, **how):
     wait_until(lambda: (got := ask(place, name, **how)) == wanted or NotYet(str(got)), 60,
                f"{name} to be {wanted} for {place.name}")
+
+
+def own_resolv_conf(node):
+    node.run("sh", "-ec", """mkdir /run/over /run/spare
+        mount -t overlay -o lowerdir=/etc,upperdir=/run/over,workdir=/run/spare x /etc
+        rm -f /etc/resolv.conf""")
+
+
+@contextlib.contextmanager
+def outside_server(node, address, answers_all=False):
+    """Becomes the host's server, on its port 53 as Pi-hole would. It gives the end of its own
+    address for each name, except for those that begin with "silent" or "refused"."""
+    def reply_to(query):
+        if query[13:].startswith(b"silent") and not answers_all:
+            return b""
+        if query[13:].startswith(b"refused") and not answers_all:
+            return query[:2] + b"\x81\x85" + query[4:]
+        return (query[:2] + b"\x81\x80\0\1\0\1" + query[8:] + b"\xc0\x0c\0\1\0\1\0\0\0\0\0\4" +
+                ipaddress.ip_address(address).packed[-4:])
+
+    def serve():
+        while over not in (ready := select.select([udp, tcp, over], [], [])[0]):
+            if udp in ready:
+                query, client = udp.recvfrom(512)
+                udp.sendto(reply_to(query), client)
+            if tcp in ready:
+                connection = stack.enter_context(tcp.accept()[0])
+                if reply := reply_to(connection.recv(512)[2:]):
+                    connection.sendall(len(reply).to_bytes(2) + reply)
+    with contextlib.ExitStack() as stack:
+        udp, tcp = (stack.enter_context(traffic.new_socket(node, ":" in address, kind))
+                    for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM))
+        for sock in (udp, tcp):
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            sock.bind((address, 53))
+        tcp.listen()
+        over, goes_on = map(stack.enter_context, socket.socketpair())
+        node.run("tee", "/etc/resolv.conf", stdin=f"nameserver {address}\n")
+        thread = threading.Thread(target=serve, daemon=True)
+        thread.start()
+        stack.callback(thread.join)
+        stack.callback(goes_on.close)
+        yield

@@ -2,19 +2,24 @@
 """What weft-dns answers, and to whom. The server for outside names is a fake, which gives its own
 address for each name."""
 
-import contextlib
 import ipaddress
 import json
 import pathlib
 import re
-import socket
-import threading
 from types import SimpleNamespace
 
 import pytest
 
 from wefttest import dual, traffic
-from wefttest.names import FOR_HOSTS, add_container, ask, connect, wait_answer
+from wefttest.names import (
+    FOR_HOSTS,
+    add_container,
+    ask,
+    connect,
+    outside_server,
+    own_resolv_conf,
+    wait_answer,
+)
 from wefttest.policies import block, load_policies, pods, policy, rule
 
 pytestmark = pytest.mark.cores(0.15)
@@ -26,9 +31,7 @@ DB = "alias.weft/db"
 def cluster():
     with dual.DualCluster(2, dual.FLAGS) as made:
         for node in made.nodes:
-            node.run("sh", "-ec", """mkdir /run/over /run/spare
-                mount -t overlay -o lowerdir=/etc,upperdir=/run/over,workdir=/run/spare x /etc
-                rm -f /etc/resolv.conf""")
+            own_resolv_conf(node)
         yield made
 
 
@@ -40,25 +43,6 @@ def app(cluster):
                            web=add_container(n1, "web", "shop_default"))
     wait_answer(n1, "db.blog.weft", [made.blog_db.address], server=FOR_HOSTS)
     return made
-
-
-@contextlib.contextmanager
-def outside_server(node, address):
-    """It has port 53 of the host, as Pi-hole would."""
-    def serve():
-        while (received := sock.recvfrom(512))[0]:
-            query, client = received
-            sock.sendto(query[:2] + b"\x81\x80\0\1\0\1" + query[8:] +
-                        b"\xc0\x0c\0\1\0\1\0\0\0\0\0\4" + socket.inet_aton(address), client)
-    with traffic.new_socket(node, False, socket.SOCK_DGRAM) as sock:
-        sock.bind((address, 53))
-        sock.setblocking(True)
-        node.run("tee", "/etc/resolv.conf", stdin=f"nameserver {address}\n")
-        thread = threading.Thread(target=serve, daemon=True)
-        thread.start()
-        yield
-        sock.sendto(b"", (address, 53))
-        thread.join()
 
 
 def reverse(address):

@@ -5,6 +5,7 @@
 #include <grp.h>
 #include <linux/capability.h>
 #include <netinet/in.h>
+#include <netinet/udp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -16,6 +17,9 @@
 #include "weft/version.h"
 
 enum { NOBODY = 65534 };
+/* All containers share the UDP socket's queue, which must outlast the moments in which we do not
+ * run. The kernel grants up to net.core.rmem_max. */
+enum { QUEUE_BYTES = 1 << 20 };
 
 /* Queries arrive at the node's overlay address. That address may change, so we listen on all
  * addresses. Both the agent's nftables rules and answer_serves() reject queries from outside
@@ -31,6 +35,10 @@ static int open_socket(int type)
 		fd = socket(AF_INET, type | SOCK_NONBLOCK, 0);
 	(void)setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &(int){ 0 }, sizeof(int));
 	(void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &is_tcp, sizeof(is_tcp));
+	(void)setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &(int){ QUEUE_BYTES }, sizeof(int));
+	/* The agent's limit counts a batch of datagrams (UDP_SEGMENT) as one query. This keeps the
+	 * kernel from splitting it into many. */
+	(void)setsockopt(fd, IPPROTO_UDP, UDP_GRO, &(int){ 1 }, sizeof(int));
 	result = has_ipv6 ? bind(fd, (struct sockaddr *)&any6, sizeof(any6))
 			  : bind(fd, (struct sockaddr *)&any4, sizeof(any4));
 	if (result < 0 || (is_tcp && listen(fd, SOMAXCONN) < 0)) {

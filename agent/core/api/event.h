@@ -399,6 +399,7 @@ enum drop_reason {
 	 * this node nor to its pods. */
 	DROP_TRANSIT,
 	DROP_HOST_CLOSED, /* sent to this host by another node's pod that has no route to it */
+	DROP_DNS_FLOOD,   /* a pod sent more DNS queries than its share */
 	DROP_REASONS,
 };
 

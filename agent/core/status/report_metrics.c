@@ -134,10 +134,11 @@ static void add_relays(const struct status_ctx *ctx, struct scrape *scrape)
 static void add_kernel(const struct status_ctx *ctx, struct scrape *scrape)
 {
 	static const char *const reasons[DROP_REASONS] = {
-		[DROP_SPOOFED] = "spoofed",   [DROP_FORGED] = "forged",
-		[DROP_NOT_NODE] = "not_node", [DROP_STRANGER] = "stranger",
-		[DROP_LOOPBACK] = "loopback", [DROP_NOT_OWNER] = "not_owner",
-		[DROP_OUTSIDER] = "outsider", [DROP_TRANSIT] = "transit",
+		[DROP_SPOOFED] = "spoofed",         [DROP_FORGED] = "forged",
+		[DROP_NOT_NODE] = "not_node",       [DROP_STRANGER] = "stranger",
+		[DROP_LOOPBACK] = "loopback",       [DROP_NOT_OWNER] = "not_owner",
+		[DROP_OUTSIDER] = "outsider",       [DROP_TRANSIT] = "transit",
+		[DROP_HOST_CLOSED] = "host_closed", [DROP_DNS_FLOOD] = "dns_flood",
 	};
 
 	metrics_add(scrape, METRIC_KERNEL_WANTED, NULL, ctx->node->kernel.wanted);

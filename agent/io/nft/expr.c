@@ -58,6 +58,9 @@ static int check_expression(struct nftnl_expr *expr, void *arg)
 	if (lacks[NFT_PART_REWRITE] && strcmp(name, "payload") == 0 &&
 	    nftnl_expr_is_set(expr, NFTNL_EXPR_PAYLOAD_SREG))
 		return -1;
+	if (lacks[NFT_PART_LOG] && strcmp(name, "dynset") == 0 &&
+	    nftnl_expr_is_set(expr, NFTNL_EXPR_DYNSET_EXPR))
+		return -1; /* it needs nft_limit, like logging */
 	for (size_t i = 0; i < ARRAY_SIZE(uses); i++)
 		if (lacks[uses[i].part] && strcmp(name, uses[i].expression) == 0)
 			return -1;
@@ -232,10 +235,26 @@ void nft_limit(struct nftnl_rule *rule, uint64_t per_second, uint32_t burst)
 
 /* Each key in the set has its own token bucket. An idle key expires after the time that its bucket
  * needs to refill completely, because by then it is no different from a new one. */
+static struct nftnl_expr *add_keyed_limit(struct nftnl_rule *rule, const char *set,
+					  uint64_t per_second, uint32_t burst)
+{
+	struct nftnl_expr *limit = new_limit(per_second, burst);
+
+	nftnl_expr_set(nft_remember(rule, set, UINT64_C(1000) * burst / per_second),
+		       NFTNL_EXPR_DYNSET_EXPR, limit, 0);
+	return limit;
+}
+
 void nft_limit_by_key(struct nftnl_rule *rule, const char *set, uint64_t per_second, uint32_t burst)
 {
-	nftnl_expr_set(nft_remember(rule, set, UINT64_C(1000) * burst / per_second),
-		       NFTNL_EXPR_DYNSET_EXPR, new_limit(per_second, burst), 0);
+	(void)add_keyed_limit(rule, set, per_second, burst);
+}
+
+void nft_exceed_by_key(struct nftnl_rule *rule, const char *set, uint64_t per_second,
+		       uint32_t burst)
+{
+	nftnl_expr_set_u32(add_keyed_limit(rule, set, per_second, burst), NFTNL_EXPR_LIMIT_FLAGS,
+			   NFT_LIMIT_F_INV);
 }
 
 struct nftnl_expr *nft_log_to(struct nftnl_rule *rule, uint16_t group, const char *prefix)

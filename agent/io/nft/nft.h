@@ -171,6 +171,9 @@ void nft_limit(struct nftnl_rule *rule, uint64_t per_second, uint32_t burst);
  * address. The kernel keeps the state of these limits in the dynamic set `set`. */
 void nft_limit_by_key(struct nftnl_rule *rule, const char *set, uint64_t per_second,
 		      uint32_t burst);
+/* The opposite of nft_limit_by_key(): only the packets above the rate match. */
+void nft_exceed_by_key(struct nftnl_rule *rule, const char *set, uint64_t per_second,
+		       uint32_t burst);
 /* Sends the whole packet to an NFLOG group. */
 struct nftnl_expr *nft_log_to(struct nftnl_rule *rule, uint16_t group, const char *prefix);
 /* Sends the packet's first bytes to the NFLOG group NFT_LOG_GROUP. Logging is rate-limited, and

@@ -68,7 +68,7 @@ static bool part_is_missing(struct netlink *nl, enum nft_part part)
 
 static bool part_is_used(const struct ruleset_settings *settings, enum nft_part part)
 {
-	return part != NFT_PART_LOG || settings->filtering;
+	return part != NFT_PART_LOG || settings->filtering || settings->config->names;
 }
 
 /*
@@ -144,5 +144,5 @@ void features_describe(const bool lacks[NFT_PARTS], struct hint *ret)
 	else if (lacks[NFT_PART_LOG])
 		hint_set(ret, "modprobe -a nft_log nfnetlink_log nft_limit",
 			 "the kernel lacks nft_log or nft_limit, so flows that a policy refuses "
-			 "are not logged");
+			 "are not logged, and one container can flood weft-dns");
 }

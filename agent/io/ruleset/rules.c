@@ -141,6 +141,8 @@ const struct ruleset_set_kind nft_sets[NFT_SETS] = {
 			     2 * ASKED_ADDRESSES, NFT_SET_EVAL | NFT_SET_TIMEOUT },
 	[NFT_ASKED_PODS6] = { "asked_pods6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_REMOVED,
 			      POLICY | IPV6, 2 * ASKED_ADDRESSES, NFT_SET_EVAL | NFT_SET_TIMEOUT },
+	[NFT_DNS_RATES] = { "dns_rates", TYPE_IFNAME, 16, ORDER_HOST, NFT_EXTRA_REMOVED, NAMES,
+			    BLOCKS_MAX, NFT_SET_EVAL | NFT_SET_TIMEOUT },
 	[NFT_PODS] = { "pods", TYPE_IFNAME << TYPE_BITS | TYPE_IPADDR, 20, ORDER_MIXED,
 		       NFT_EXTRA_REMOVED, ALWAYS },
 	[NFT_FORWARDING_ENABLED] = { "forwarding_enabled", TYPE_IFNAME << TYPE_BITS | TYPE_IFNAME,
@@ -167,6 +169,7 @@ const char *const nft_counters[NFT_COUNTERS] = {
 	[DROP_OUTSIDER] = "drop_outsider_to_pod",
 	[DROP_TRANSIT] = "drop_transit",
 	[DROP_HOST_CLOSED] = "drop_pod_to_host",
+	[DROP_DNS_FLOOD] = "drop_dns_flood",
 	[NFT_RELAYED] = "relayed",
 };
 
@@ -313,6 +316,8 @@ enum keyword {
 	UDP_DPORT,
 	TO_PORT_53, /* takes IPPROTO_UDP or IPPROTO_TCP */
 	TO_WEFT_DNS,
+	ASKS_TOO_OFTEN, /* the sending pod exceeds DNS_PER_SECOND */
+	LONGER_THAN_A_QUERY,
 	BARE_PROBE,
 	TCP_PROBE,
 	/* The destination is one of Weft's ports; this match is slow, so put it last. */
@@ -368,6 +373,9 @@ enum keyword {
 };
 
 enum { IS = NFT_CMP_EQ, NOT = NFT_CMP_NEQ, STEPS_MAX = 7, NEW_FLOW_MS = 2000 };
+/* The large clouds allow a whole virtual machine about as many queries. */
+enum { DNS_PER_SECOND = 1000, DNS_AT_ONCE = 200 };
+enum { DNS_PACKET_MAX = 511 }; /* also a mask; a query with the longest name has under 400 bytes */
 
 struct step {
 	uint8_t keyword, operand, op; /* `op` is IS (the default) or NOT, which negates a match */
@@ -555,6 +563,12 @@ static const struct row {
 	{ "input", "weft-dns serves only this node and its pods", NAMES,
 	  { { TO_WEFT_DNS, IPPROTO_TCP }, { IIF, VETH, NOT }, { IIF, LO, NOT },
 	    { JUMP, .chain = "to_weft_dns" } } },
+	{ "input", "no query is this long", NAMES,
+	  { { TO_WEFT_DNS, IPPROTO_UDP }, { IIF, VETH }, { LONGER_THAN_A_QUERY },
+	    { COUNT_DROP, DROP_DNS_FLOOD } } },
+	{ "input", "one pod does not fill weft-dns's queue", NAMES,
+	  { { TO_WEFT_DNS, IPPROTO_UDP }, { IIF, VETH }, { ASKS_TOO_OFTEN },
+	    { COUNT_DROP, DROP_DNS_FLOOD } } },
 	{ "input", "Weft's ports are closed to pods", ALWAYS,
 	  { { SADDR, RANGE }, { TO_WEFT_PORT }, { COUNT_DROP, DROP_NOT_NODE } } },
 	{ "input", "Weft's ports are closed to the tunnel", ALWAYS,
@@ -1254,6 +1268,15 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 	case TO_WEFT_DNS:
 		nft_match_dport(rule, step->operand,
 				step->keyword == TO_PORT_53 ? 53 : WEFT_DNS_PORT);
+		break;
+	case ASKS_TOO_OFTEN:
+		nft_load_meta(rule, NFT_META_IIFNAME, NFT_REG_1);
+		nft_exceed_by_key(rule, nft_sets[NFT_DNS_RATES].name, DNS_PER_SECOND, DNS_AT_ONCE);
+		break;
+	case LONGER_THAN_A_QUERY:
+		nft_load_meta(rule, NFT_META_LEN, NFT_REG_1);
+		nft_mask(rule, NFT_REG_1, &(uint32_t){ ~(uint32_t)DNS_PACKET_MAX }, 4);
+		nft_compare(rule, NOT, &(uint32_t){ 0 }, 4);
 		break;
 	case BARE_PROBE:
 		nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, UDP_PAYLOAD, 1, NFT_REG_1);

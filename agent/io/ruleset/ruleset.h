@@ -94,7 +94,8 @@ enum ruleset_set {
 	 * conntrack for that pod's flows (see ruleset_read_asked()). */
 	NFT_ASKED_PODS,
 	NFT_ASKED_PODS6,
-	NFT_PODS, /* pairs of a host veth and the address that its pod may send from */
+	NFT_DNS_RATES, /* our rules keep each host veth's rate of DNS queries here */
+	NFT_PODS,      /* pairs of a host veth and the address that its pod may send from */
 	NFT_FORWARDING_ENABLED, /* devices whose forwarding we switched on */
 	NFT_WEFT_PORTS,         /* the protocols and ports on which agents and tunnels listen */
 	/* Maps from the node's address . protocol . port to a pod's address . port. */

@@ -185,6 +185,34 @@ bool text_is_node_name(const char *text, size_t max)
 	return text_is_name(text, max) && text[0] != '-' && !text[strspn(text, TEXT_ALNUM "-_.")];
 }
 
+/* The C library's functions for this depend on the locale, which the core must not read. */
+static char small_letter(char c)
+{
+	return c >= 'A' && c <= 'Z' ? (char)(c - 'A' + 'a') : c;
+}
+
+static bool is_word_in_any_case(const char *text, const char *word)
+{
+	while (*word && small_letter(*text) == *word)
+		text++, word++;
+	return !*text && !*word;
+}
+
+bool text_is_internet_name(const char *name)
+{
+	static const char *const private[] = { "corp",    "example", "home",  "internal",
+					       "invalid", "lan",     "local", "localhost",
+					       "test",    "weft" };
+	const char *dot = strrchr(name, '.');
+
+	if (!dot || small_letter(dot[1]) < 'a' || small_letter(dot[1]) > 'z' || !dot[2])
+		return false;
+	for (size_t i = 0; i < ARRAY_SIZE(private); i++)
+		if (is_word_in_any_case(dot + 1, private[i]))
+			return false;
+	return true;
+}
+
 void text_copy_printable(char *to, const char *from, size_t len)
 {
 	for (size_t i = 0; i < len; i++)

@@ -53,6 +53,9 @@ bool text_is_name(const char *text, size_t max);
  * need quoting. */
 bool text_is_node_name(const char *text, size_t max);
 #define TEXT_NODE_NAME "a node name of letters, digits, '-', '_' and '.'"
+/* Whether a DNS name could exist on the internet: it has a dot, and ends in a word of letters that
+ * is not reserved for private use. */
+bool text_is_internet_name(const char *name);
 /* Copies len bytes and appends a NUL. Each byte that is not printable ASCII becomes '?'. */
 void text_copy_printable(char *to, const char *from, size_t len);
 

@@ -18,6 +18,23 @@ static void add_row(struct table *table, const Weft__Local__Container *container
 	print_table_cell(table, "PORTS", "%s", *container->ports ? container->ports : "-");
 }
 
+static bool is_listed(const struct call *call, const Weft__Local__Container *container)
+{
+	return !call->arg || strcmp(call->arg, container->network) == 0;
+}
+
+static void print_hidden_names(const struct call *call, const Weft__Local__Status *status)
+{
+	for (size_t i = 0; i < status->n_containers; i++) {
+		const Weft__Local__Container *container = status->containers[i];
+
+		for (size_t k = 0; is_listed(call, container) && k < container->n_hides; k++)
+			show_sentence("note: on the network %s, %s leads to a container on %s, and "
+				      "not to the internet",
+				      container->network, container->hides[k], container->node);
+	}
+}
+
 static enum exit_status run_names(const struct call *call)
 {
 	const Weft__Local__Status *status = client_ask_status(call, WITH_CONTAINERS);
@@ -29,7 +46,7 @@ static enum exit_status run_names(const struct call *call)
 	for (size_t i = 0; i < status->n_containers; i++) {
 		const Weft__Local__Container *container = status->containers[i];
 
-		if (call->arg && strcmp(call->arg, container->network) != 0)
+		if (!is_listed(call, container))
 			continue;
 		n++;
 		if (json)
@@ -44,6 +61,8 @@ static enum exit_status run_names(const struct call *call)
 	else
 		show_sentence("no container runs on %s; try 'docker run --network %s ...'",
 			      call->arg ? "that network" : "Weft", call->arg ?: "weft");
+	if (!json)
+		print_hidden_names(call, status);
 	return EXIT_OK;
 }
 

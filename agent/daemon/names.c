@@ -12,6 +12,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "base/siphash.h"
 #include "base/text.h"
 #include "base/vec.h"
 #include "weft/containers.h"
@@ -19,6 +20,8 @@
 
 /* A change is written at once, unless the last write was less than PAUSE_MS ago. */
 enum { PAUSE_MS = 100, RETRY_MS = 1000 };
+/* Beyond this many, names that hide the internet's cause no events. `weftctl names` shows all. */
+enum { HIDING_MAX = 64 };
 
 struct agent_names {
 	struct directory dir; /* the table's directory, which stays open until we exit */
@@ -27,13 +30,45 @@ struct agent_names {
 	bool is_inherited; /* an earlier agent has written the file */
 	uint64_t version;  /* the version of the names in the file */
 	struct err err;    /* the result of the last write */
+	/* The hashes of the last table's names that hide one on the internet. */
+	struct hiding {
+		size_t n;
+		uint64_t items[HIDING_MAX];
+	} hiding;
 };
 
 struct lines {
 	struct arena *arena;
+	struct agent *agent;
+	struct hiding hiding;
 	size_t n, cap, n_bytes;
 	char **items; /* the table's lines, which are in `arena`; the array itself must be freed */
 };
+
+static bool has_hash(const struct hiding *hiding, uint64_t hash)
+{
+	for (size_t i = 0; i < hiding->n; i++)
+		if (hiding->items[i] == hash)
+			return true;
+	return false;
+}
+
+/* Any node can give a container such a name, and so receive what the whole network sends there. */
+static void note_hiding(struct lines *lines, const char *name, const char *network,
+			const char *address)
+{
+	static const uint8_t key[] = "weft hiding name";
+	const char *text = arena_printf(lines->arena, "%s on the network %s", name, network);
+	uint64_t hash = siphash24(key, text, strlen(text));
+
+	if (lines->hiding.n == HIDING_MAX || has_hash(&lines->hiding, hash))
+		return;
+	lines->hiding.items[lines->hiding.n++] = hash;
+	if (!has_hash(&lines->agent->names->hiding, hash))
+		log_notice(lines->agent->log,
+			   "the container %s has the name %s -> it hides that name on the internet",
+			   address + (*address == '~'), text);
+}
 
 static void add_line(void *arg, const char *key, const char *scope, const char *value)
 {
@@ -42,6 +77,8 @@ static void add_line(void *arg, const char *key, const char *scope, const char *
 
 	for (size_t i = 0; key[i]; i++)
 		line[i] = (char)tolower(line[i]);
+	if (isalnum((unsigned char)*key) && *scope != '+' && text_is_internet_name(key))
+		note_hiding(lines, key, scope, value);
 	lines->n_bytes += strlen(line);
 	*VEC_PUSH(lines->items, lines->n, lines->cap) = line;
 }
@@ -56,7 +93,7 @@ static void write_table(void *arg)
 	struct agent *agent = arg;
 	struct agent_names *names = agent->names;
 	SCOPED_ARENA(arena);
-	struct lines lines = { &arena };
+	struct lines lines = { &arena, agent };
 	struct writer table;
 
 	core_names(agent->core, &(struct name_sink){ add_line, &lines });
@@ -66,6 +103,7 @@ static void write_table(void *arg)
 	for (size_t i = 0; i < lines.n; i++)
 		writer_put(&table, lines.items[i], strlen(lines.items[i]));
 	free(lines.items);
+	names->hiding = lines.hiding;
 	names->err = (struct err){ 0 };
 	if (file_publish(&names->dir, WEFT_NAMES_FILE, writer_bytes(&table), 0644, &names->err) >=
 	    0)

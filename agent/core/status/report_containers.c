@@ -15,8 +15,12 @@ static Weft__Local__Container *container_of(struct status_ctx *ctx, const struct
 	while (names[ret->n_names])
 		ret->n_names++;
 	ret->names = out_alloc(ctx->out, ret->n_names * sizeof(*ret->names));
-	for (size_t i = 0; i < ret->n_names; i++)
+	ret->hides = out_list(ctx->out, ret->n_names);
+	for (size_t i = 0; i < ret->n_names; i++) {
 		ret->names[i] = out_text(ctx->out, "%s", names[i]);
+		if (identity_label(pod->identity, LABEL_NETWORK) && text_is_internet_name(names[i]))
+			ret->hides[ret->n_hides++] = ret->names[i];
+	}
 	ret->address = report_text_ip4(ctx, pod->address);
 	ret->node = node_name_of(ctx->node, pod->node);
 	ret->down = pod->is_down;

@@ -132,6 +132,34 @@ def test_outside_names_follow_the_hosts_servers(app):
             assert ask(app.web, "example.org") == [address]
 
 
+@pytest.mark.parametrize("tcp", [False, True], ids=["udp", "tcp"])
+@pytest.mark.parametrize("name", ["example.org", "refused.example.org", "silent.example.org"])
+def test_next_server_is_asked(app, name, tcp):
+    """Nothing listens at the first address, and the last server has IPv6."""
+    node = app.web.node
+    with outside_server(node, "127.0.0.2"), outside_server(node, "::1", answers_all=True):
+        node.run("tee", "/etc/resolv.conf", stdin="nameserver 127.0.0.9\nnameserver 127.0.0.2\n"
+                 "nameserver ::1\noptions timeout:1 attempts:9\n")
+        assert ask(app.web, name, tcp=tcp)[0] in (
+            ("127.0.0.2", "0.0.0.1") if name == "example.org" else ("0.0.0.1",))
+
+
+def test_failure_of_all_servers_is_reported(app):
+    with outside_server(app.web.node, "127.0.0.2"):
+        assert ask(app.web, "refused.example.org") == "SERVFAIL"
+
+
+def test_alias_that_hides_a_name_on_the_internet_is_shown(app, screen):
+    node = app.web.node
+    mirror = add_container(app.db.node, "mirror", "shop_default", "alias.weft/deb.example.net",
+                           "alias.weft/cache.internal")
+    wait_answer(app.web, "deb.example.net", [mirror.address])
+    screen(node.weftctl("names", "shop_default").splitlines()[-1])
+    events = node.weftctl("events")
+    assert events.count("deb.example.net") == 1 and "cache.internal" not in events
+    mirror.remove()
+
+
 def test_container_that_may_send_nothing_out_gets_no_outside_names(app):
     node = app.web.node
     with outside_server(node, "127.0.0.2"):

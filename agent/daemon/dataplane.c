@@ -244,7 +244,8 @@ void agent_dataplane_check_underlay(struct agent *agent)
 	host_underlay(dataplane_route_socket(agent->kernel), &wish, &is);
 	if (is.have == was->have && ip_eq(&is.ip, &was->ip) && is.ifindex == was->ifindex &&
 	    is.mtu == was->mtu && mac_eq(&is.nic, &was->nic) && is.link_len == was->link_len &&
-	    ip_eq(&is.advertised, &was->advertised) && strcmp(is.dev, was->dev) == 0)
+	    is.carrier_changes == was->carrier_changes && ip_eq(&is.advertised, &was->advertised) &&
+	    strcmp(is.dev, was->dev) == 0)
 		return;
 	*was = is;
 	agent_event(agent, &(struct event){ .type = EVENT_UNDERLAY, .underlay = was });

@@ -86,6 +86,7 @@ struct underlay {
 	uint32_t ifindex;
 	char dev[IFNAME_LEN_MAX + 1];
 	uint32_t mtu;
+	uint32_t carrier_changes; /* how often the device's carrier has come or gone */
 	struct mac nic;   /* the device's MAC address; zero if it is not Ethernet, or behind NAT */
 	bool ethernet;    /* the device is Ethernet, whether or not there is NAT */
 	uint8_t link_len; /* the prefix length of `ip` on the device */

@@ -4,7 +4,7 @@
  *
  * Having a private address does not prove it. The machine may have been moved to another network
  * with the same address range, where unrelated hosts have our peers' addresses. After a boot, and
- * whenever its address disappears or changes, a node therefore neither sends nor accepts
+ * whenever it loses its carrier or its address, a node therefore neither sends nor accepts
  * unencrypted pod traffic until it has a connection to a member without address translation.
  */
 #include "core/route/private.h"

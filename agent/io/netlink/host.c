@@ -165,6 +165,7 @@ static bool choose_address(struct choice *choice, const struct rtnl_address *add
 				  .advertised = choice->config->advertise,
 				  .ifindex = link->ifindex,
 				  .mtu = link->mtu,
+				  .carrier_changes = link->carrier_changes,
 				  .link_len = address->len };
 	ret->ethernet = link->hardware == ARPHRD_ETHER;
 	if (ret->ethernet && ret->advertised.len == 0)

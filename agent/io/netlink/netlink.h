@@ -355,6 +355,7 @@ struct rtnl_vxlan {
 
 struct rtnl_link {
 	uint32_t ifindex, flags, mtu;
+	uint32_t carrier_changes; /* how often the carrier has come or gone */
 	uint32_t master;          /* ifindex of the bridge or bond that the link belongs to, or 0 */
 	uint32_t peer, peer_nsid; /* the ifindex and namespace ID of a veth's other end */
 	uint16_t hardware;        /* the hardware type (ARPHRD_...) */

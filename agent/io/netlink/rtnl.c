@@ -133,6 +133,7 @@ bool rtnl_read_link(const struct nlmsghdr *message, struct rtnl_link *ret)
 		.flags = header->ifi_flags,
 		.hardware = header->ifi_type,
 		.mtu = attr_u32(at[IFLA_MTU], 0),
+		.carrier_changes = attr_u32(at[IFLA_CARRIER_CHANGES], 0),
 		.master = attr_u32(at[IFLA_MASTER], 0),
 		/* The kernel omits IFLA_LINK if both ends of a veth have the same ifindex. */
 		.peer = attr_u32(at[IFLA_LINK], (uint32_t)header->ifi_index),

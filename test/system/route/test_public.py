@@ -4,6 +4,8 @@ Another device has WireGuard's port, so that this is the same on a kernel with t
 
 import re
 
+import pytest
+
 from wefttest import Cluster, traffic, wait_until
 from wefttest.layout import CONF
 from wefttest.public import Internet
@@ -41,19 +43,32 @@ def assert_apart(own, theirs):
     traffic.assert_verdicts(refused=[traffic.Dial(theirs, own, "udp/53")])
 
 
-def test_node_on_another_network_with_the_same_addresses_sends_nothing():
-    """n2 gets its address again, but now nobody at n1's address can show n1's key. n1's kernel
-    plays the stranger there, which would read n2's packets and send its own."""
+def lose_lease(cluster, node):
+    node.ip("addr flush dev eth0")
+    wait_until(lambda: node.agent.status()["underlay"] != node.address, 30, "the address to go")
+    return lambda: node.ip(f"addr add {node.address}/24 dev eth0")
+
+
+def unplug(cluster, node):
+    """The node has a static address, which it keeps."""
+    cluster.underlay.ip(f"link set {node.name} down")
+    node.agent.wait_log("this node may be on another network now")
+    return lambda: cluster.underlay.ip(f"link set {node.name} up")
+
+
+@pytest.mark.parametrize("move", [lose_lease, unplug])
+def test_node_on_another_network_with_the_same_addresses_sends_nothing(move):
+    """n2 is connected again, but now nobody at n1's address can show n1's key. n1's kernel plays
+    the stranger there, which would read n2's packets and send its own."""
     with Cluster(2) as cluster:
         n1, n2 = cluster.nodes
         theirs, own = cluster.attach_pods(1)
         dials = [traffic.Dial(own, theirs), traffic.Dial(theirs, own)]
         traffic.wait_open(*dials)
         n1.agent.stop()
-        n2.ip("addr flush dev eth0")
-        wait_until(lambda: n2.agent.status()["underlay"] != n2.address, 30, "the address to go")
+        arrive = move(cluster, n2)
         with encrypted.nothing_readable(n2, f"src {n2.address} and ({encrypted.READABLE})"):
-            n2.ip(f"addr add {n2.address}/24 dev eth0")
+            arrive()
             wait_until(lambda: n2.agent.status()["underlay"] == n2.address, 30, "the new lease")
             assert_apart(own, theirs)
             n2.agent.restart()

@@ -39,6 +39,8 @@ struct prefix core_range(const struct core *core);
 /* Returns true if a member with this name appears to be running at an address other than `except`.
  * A machine that tries to join from `except` is then told that its name is in use. */
 bool core_hears_name(const struct core *core, const char *name, const struct endpoint *except);
+/* Whether the ledger or a member's own record gives this as the address of a member. */
+bool core_has_member_at(const struct core *core, struct ip ip);
 
 /* The daemon periodically checks the host's configuration for causes of network faults. This
  * collects the input for those checks: the pod range, the local pods' addresses, and the peers that

@@ -394,6 +394,13 @@ static void on_displaced(void *arg, struct tcp_conn *tcp)
 	log_closing(arg, conn, "too many unidentified connections");
 }
 
+static bool is_member(void *arg, const struct endpoint *from)
+{
+	const struct agent *agent = arg;
+
+	return core_has_member_at(agent->core, endpoint_ip(from));
+}
+
 const struct tcp_owner agent_conns_tcp_owner = {
 	.accepted = on_accepted,
 	.connected = on_connected,
@@ -401,6 +408,7 @@ const struct tcp_owner agent_conns_tcp_owner = {
 	.writable = on_writable,
 	.closed = on_closed,
 	.displaced = on_displaced,
+	.is_member = is_member,
 };
 
 /* ---- actions requested by the core */

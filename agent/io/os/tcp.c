@@ -91,18 +91,26 @@ static size_t position_of(const struct tcp_backlog *backlog, const struct tcp_co
 	return i;
 }
 
+static bool has_reserved_place(const struct backlog_entry *entry)
+{
+	return entry->is_of_member && entry->n_alike < BACKLOG_RESERVED;
+}
+
 static bool goes_before(const struct backlog_entry *younger, const struct backlog_entry *older)
 {
+	if (has_reserved_place(younger) != has_reserved_place(older))
+		return has_reserved_place(older);
 	if (younger->n_alike != older->n_alike)
 		return younger->n_alike > older->n_alike;
 	return older->trusted && !younger->trusted;
 }
 
 struct tcp_conn *tcp_backlog_enter(struct tcp_backlog *backlog, struct tcp_conn *conn,
-				   const struct endpoint *from)
+				   const struct endpoint *from, bool is_of_member)
 {
 	struct reader r = reader_of((struct bytes){ from->ip, from->ip_len });
-	struct backlog_entry entry = { conn, reader_be(&r, from->ip_len == 4 ? 4 : 8) };
+	struct backlog_entry entry = { conn, reader_be(&r, from->ip_len == 4 ? 4 : 8),
+				       .is_of_member = is_of_member };
 	const struct backlog_entry *victim = backlog->entries;
 
 	for (size_t i = 0; i < backlog->n; i++)
@@ -540,7 +548,8 @@ static void accept_conn(struct tcp *tcp, int fd)
 		close_oldest_draining(tcp);
 	displaced = tcp->n_accepted > TCP_ACCEPTED_MAX
 			    ? conn
-			    : tcp_backlog_enter(&tcp->backlog, conn, &from);
+			    : tcp_backlog_enter(&tcp->backlog, conn, &from,
+						tcp->owner->is_member(tcp->arg, &from));
 	if (displaced) {
 		tcp->owner->displaced(tcp->arg, displaced);
 		conn_close(displaced, "too many connections");

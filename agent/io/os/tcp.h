@@ -27,9 +27,12 @@
  * we close a connection from the address that has the most, so a flood hurts only its sender. In a
  * tie, we prefer to keep peers that have proved they know the cluster secret, and then newer
  * connections.
+ *
+ * A flood from hundreds of addresses would still push out a distant peer before its first message
+ * arrives. A member's address therefore has a few places that only other members can take.
  */
 
-enum { BACKLOG_MAX = 256 };
+enum { BACKLOG_MAX = 256, BACKLOG_RESERVED = 4 };
 
 struct tcp_conn;
 
@@ -40,13 +43,14 @@ struct tcp_backlog {
 		uint64_t source;  /* an IPv4 address, or the /64 of an IPv6 address */
 		uint16_t n_alike; /* the number of other entries with this source */
 		bool trusted;
+		bool is_of_member;  /* the source is the address of a member */
 	} entries[BACKLOG_MAX + 1]; /* the connections, oldest first */
 };
 
 /* Adds a connection. If the backlog is full, returns the connection to close, which may be the new
  * one. Otherwise returns NULL. */
 struct tcp_conn *tcp_backlog_enter(struct tcp_backlog *backlog, struct tcp_conn *conn,
-				   const struct endpoint *from);
+				   const struct endpoint *from, bool is_of_member);
 /* tcp_backlog_trust() records that the peer knows the cluster secret. tcp_backlog_leave() removes a
  * connection from the backlog. Both ignore a connection that is not in the backlog. */
 void tcp_backlog_trust(struct tcp_backlog *backlog, const struct tcp_conn *conn);
@@ -81,6 +85,8 @@ struct tcp_owner {
 	void (*closed)(void *arg, struct tcp_conn *conn, const char *reason);
 	/* An incoming connection was evicted because there are too many. closed() follows. */
 	void (*displaced)(void *arg, struct tcp_conn *conn);
+	/* Whether a member of the cluster has this address. */
+	bool (*is_member)(void *arg, const struct endpoint *from);
 };
 
 /* Limits the time that an activity may take in one iteration (turn) of the event loop. */

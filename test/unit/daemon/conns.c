@@ -20,6 +20,12 @@ const char *agent_join_answer(struct agent *agent, const uint8_t *preamble, stru
 	return "not in this test";
 }
 
+bool core_has_member_at(const struct core *core, struct ip ip)
+{
+	(void)core, (void)ip;
+	return false;
+}
+
 void agent_event(struct agent *agent, const struct event *event)
 {
 	if (event->type == EVENT_CONN_MESSAGE && event->conn.message->type == MESSAGE_BYE)

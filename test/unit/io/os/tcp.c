@@ -116,6 +116,13 @@ static void on_turn(void *arg)
 	tcp_turn(&w->tcp);
 }
 
+static bool is_no_member(void *arg, const struct endpoint *from)
+{
+	(void)arg;
+	(void)from;
+	return false;
+}
+
 static void world_init(struct world *w)
 {
 	static const struct tcp_owner owner = {
@@ -125,6 +132,7 @@ static void world_init(struct world *w)
 		.writable = on_writable,
 		.closed = on_closed,
 		.displaced = on_displaced,
+		.is_member = is_no_member,
 	};
 	struct err err = { 0 };
 

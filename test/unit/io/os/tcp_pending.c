@@ -8,6 +8,8 @@ static struct tcp_conn {
 	char unused;
 } conns[4 * BACKLOG_MAX];
 
+enum { MEMBER = 60000 };
+
 /* Returns the number of the conn that is displaced, or -1. */
 static long enter(struct tcp_backlog *backlog, size_t conn, size_t source, uint8_t ip_len)
 {
@@ -16,7 +18,8 @@ static long enter(struct tcp_backlog *backlog, size_t conn, size_t source, uint8
 		.ip_len = ip_len,
 		.port = (uint16_t)conn,
 	};
-	const struct tcp_conn *displaced = tcp_backlog_enter(backlog, &conns[conn], &from);
+	const struct tcp_conn *displaced =
+		tcp_backlog_enter(backlog, &conns[conn], &from, source == MEMBER);
 
 	return displaced ? displaced - conns : -1;
 }
@@ -58,8 +61,30 @@ TEST(among_equals_the_oldest_goes)
 
 	for (size_t i = 0; i < BACKLOG_MAX; i++) {
 		from.ip[7] = i > 0;
-		CHECK(!tcp_backlog_enter(&backlog, &conns[i], &from));
+		CHECK(!tcp_backlog_enter(&backlog, &conns[i], &from, false));
 		tcp_backlog_trust(&backlog, &conns[i]);
 	}
 	CHECK_INT(enter(&backlog, BACKLOG_MAX, 1, 4), 1);
+}
+
+TEST(a_flood_from_many_addresses_displaces_no_member)
+{
+	struct tcp_backlog backlog = { 0 };
+
+	for (size_t i = 0; i < BACKLOG_RESERVED; i++)
+		CHECK_INT(enter(&backlog, i, MEMBER, 4), -1);
+	for (size_t i = BACKLOG_RESERVED; i < 4 * BACKLOG_MAX; i++) {
+		long displaced = enter(&backlog, i, i, 4);
+
+		CHECK(displaced < 0 || displaced >= BACKLOG_RESERVED);
+	}
+}
+
+TEST(a_member_that_floods_displaces_only_itself)
+{
+	struct tcp_backlog backlog = { 0 };
+
+	CHECK_INT(enter(&backlog, 0, 1, 4), -1);
+	for (size_t i = 1; i < 4 * BACKLOG_MAX; i++)
+		CHECK(enter(&backlog, i, MEMBER, 4) != 0);
 }

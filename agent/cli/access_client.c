@@ -112,8 +112,12 @@ static const char *choose_key(const struct call *call, struct wg_pk *ret)
 static const char *endpoint_text(const struct call *call, const Weft__Local__Hub *hub)
 {
 	const char *host = call->endpoint ?: hub->host, *colon = strrchr(host, ':');
-	uint8_t ip6[16];
+	uint8_t ip6[16], len;
 
+	if (!call->endpoint && !text_parse_ip(host, ip6, &len))
+		die(call, EXIT_FAILED,
+		    "the agent reports no address for its clients: remove the "
+		    "client, and add it again with --endpoint");
 	if (text_parse_ip6(host, ip6, NULL) == 0)
 		return arena_printf(call->arena, "[%s]:%u", host, hub->port);
 	return colon && !strchr(colon, ']') ? host
@@ -131,20 +135,33 @@ static const char *dns_line(struct arena *arena, const struct access_entry *clie
 	return arena_printf(arena, "%s\n", line);
 }
 
+static const char *prefix_text(struct arena *arena, struct ip_prefix prefix)
+{
+	return arena_printf(arena, "%s/%u", text_ip(TEXT_BUF(IP), prefix.ip.b, prefix.ip.len),
+			    prefix.len);
+}
+
+/* wg-quick runs a PostUp line of this file as root, so no text of the agent may get into it. We
+ * take only numbers and keys from the agent, and format them ourselves. */
 static const char *format_file(const struct call *call, const struct access_entry *added,
 			       const char *private_key, const Weft__Local__Hub *hub)
 {
 	const Weft__Local__Status *status = client_ask_status(call, 0);
 	struct ledger ledger = { .config = *ledger_fetch(call).config };
-	const struct access_entry *client = entries_find(&ledger.config, added) ?: added;
-	struct ip ip6 = ip6_of(ledger_prefix6(&ledger), ledger.config.range, client->address);
+	struct prefix48 prefix6 = ledger_prefix6(&ledger);
+	struct prefix range = ledger.config.range;
+	struct access_entry entry = *added, *client = &entry;
 	struct arena *arena = call->arena;
-	const char *own = arena_printf(arena, "%s/32", text_ip4(TEXT_BUF(IP4), client->address));
-	const char *allowed = status->range;
+	const char *own, *allowed = prefix_text(arena, ip_prefix_from4(range));
 
+	client->address = (entries_find(&ledger.config, added) ?: added)->address;
+	own = prefix_text(arena, ip_prefix_of_host(ip_from4(client->address)));
 	if (*status->range6) {
-		own = print_list_add(arena, own, "%s/128", text_ip(TEXT_BUF(IP), ip6.b, ip6.len));
-		allowed = print_list_add(arena, allowed, "%s", status->range6);
+		struct ip_prefix ip6 = ip_prefix_of_host(ip6_of(prefix6, range, client->address));
+
+		own = print_list_add(arena, own, "%s", prefix_text(arena, ip6));
+		allowed = print_list_add(arena, allowed, "%s",
+					 prefix_text(arena, ip6_of_blocks(prefix6, range, range)));
 	}
 	FOR_EACH_ENTRY (route, &ledger.config)
 		if (route->kind == ACCESS_ROUTE && entries_share_scope(route, client))

@@ -11,6 +11,7 @@ import struct
 
 from wefttest import keys, traffic
 from wefttest.agent import WEFTD_UID
+from wefttest.layout import SOCKET
 from wefttest.programs import noise
 from wefttest.traffic import WAIT_S
 
@@ -95,3 +96,32 @@ def editing_offer(place, address, member, port, token, edit):
         relayed = threads.submit(relay)
         yield
         relayed.result()
+
+
+@contextlib.contextmanager
+def editing_answers(node, path, true, false):
+    """Offers the agent's local socket at `path`, and replaces bytes in its answers."""
+    def serve():
+        others, agents = {}, set()
+        while over not in (ready := select.select([listener, over, *others], [], [])[0]):
+            if ready[0] is listener:
+                client, agent = listener.accept()[0], socket.socket(socket.AF_UNIX)
+                agent.connect(node.root(SOCKET))
+                others |= {client: agent, agent: client}
+                agents.add(agent)
+            elif data := ready[0].recv(1 << 20):
+                edits.append(ready[0] in agents and true in data)
+                others[ready[0]].sendall(data.replace(true, false) if edits[-1] else data)
+            else:
+                others.pop(others[ready[0]]).close()
+                others.pop(ready[0]).close()
+        for sock in others:
+            sock.close()
+    assert len(true) == len(false)
+    edits, (over, goes_on) = [], socket.socketpair()
+    with over, socket.create_server(node.root(path), family=socket.AF_UNIX) as listener, \
+            concurrent.futures.ThreadPoolExecutor() as threads, goes_on:
+        server = threads.submit(serve)
+        yield
+    server.result()
+    assert any(edits), "the agent has never said it"

@@ -10,9 +10,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from wefttest import access, dual, metrics, names, policies, traffic, wait_until
+from wefttest import access, dual, insider, metrics, names, policies, traffic, wait_until
 from wefttest.access import LAN, LAN6, lan_address, start_client, wait_source
-from wefttest.layout import OUTSIDE, UNDERLAY
+from wefttest.layout import OUTSIDE, RANGE, UNDERLAY
 from wefttest.relays import both, cut, wait_relays
 from wefttest.traffic import Dial
 from wefttest.vm import encrypted
@@ -122,6 +122,14 @@ def test_packets_without_a_conntrack_entry_get_no_further(rig):
         traffic.receive(own_network, "the allowed packet")
         traffic.assert_silent(other_network)
         traffic.assert_silent(server_of_the_host)
+
+
+def test_agent_cannot_put_a_line_into_the_file(rig):
+    """wg-quick would run it as root. A relay at the socket plays the compromised agent."""
+    with insider.editing_answers(rig.n1, "/run/liar.sock", RANGE.encode(), b"\nPostUp=evil"):
+        file = add_client(rig, "victim", "shop", "--socket=/run/liar.sock")
+    rig.n1.weftctl("client", "remove", "victim")
+    assert "PostUp" not in file and f"AllowedIPs = {RANGE}" in file
 
 
 def test_policy_selects_a_client(rig):

@@ -322,7 +322,10 @@ enum fault_level {
 	X(FAULT_OVERLAP, "overlap", IS_WARNING, \
 	  "another network on {node} is inside the pod range", \
 	  "pods may get the same addresses, and one or the other is then unreachable", \
-	  "give that network a subnet outside the pod range, or remove it")
+	  "give that network a subnet outside the pod range, or remove it") \
+	X(FAULT_POLICY_UNREAD, "policy-unread", IS_NODE, \
+	  "{node} cannot tell which pods a network policy selects", \
+	  "the policy is not enforced as written", "shorten or correct the policy")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

@@ -120,6 +120,9 @@ struct policy {
 	enum tier tier;
 	uint32_t priority; /* in the admin and baseline tiers, lower values are evaluated first */
 	struct policy_peer subject; /* the pods that the policy applies to; always PEER_PODS */
+	/* The policy's selector could not be read. A NetworkPolicy then closes its whole namespace,
+	 * and a ClusterNetworkPolicy has no effect. */
+	bool subject_is_unknown;
 	struct policy_side {
 		/* The policy's policyTypes field lists this direction (ingress or egress). For a
 		 * NetworkPolicy, traffic in this direction is then denied unless a rule allows

@@ -66,6 +66,25 @@ static uint32_t count_plain_machines(const struct status_ctx *ctx)
 	return n_nodes > 0 ? n_plain : 0;
 }
 
+static void report_unknown_subject(struct status_ctx *ctx, Weft__Local__Status *report)
+{
+	const struct policies *policies = ctx->policy->policies;
+
+	for (size_t i = 0; i < acl_count(policies, OBJECT_POLICY); i++) {
+		const struct object *object = acl_at(policies, OBJECT_POLICY, i);
+		struct fault_draft fault = { FAULT_POLICY_UNREAD, .node = report->name };
+
+		if (!object->policy.subject_is_unknown || ctx->settings->policy_off)
+			continue;
+		fault.why = out_text(ctx->out, "%s/%.100s %s: %s", policy_scope(object),
+				     object->name,
+				     *object->ns ? "closes its whole namespace" : "has no effect",
+				     out_printable(ctx->out, object->trouble));
+		report_add(ctx, report, fault);
+		return;
+	}
+}
+
 void report_policy(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	Weft__Local__Enforcing *ret = report->enforcing = OUT_NEW(ctx->out, enforcing);
@@ -84,6 +103,7 @@ void report_policy(struct status_ctx *ctx, Weft__Local__Status *report)
 	if (invalid)
 		report_warn(ctx, report, FAULT_POLICY,
 			    out_text(ctx->out, "%s -> that part allows nothing", invalid));
+	report_unknown_subject(ctx, report);
 	if (ret->state == POLICY_IS_WAITING && enforce_obstacle(ctx->policy))
 		report_add(ctx, report,
 			   (struct fault_draft){ .code = FAULT_NO_POLICY,

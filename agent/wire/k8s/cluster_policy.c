@@ -173,8 +173,9 @@ void cluster_policy_read(const struct field *spec, bool shortened, struct policy
 		field_expected(&priority, "a number from 0 to 1000");
 	/* The subject selects the pods to which the policy applies. If we cannot decode it, we
 	 * leave the policy without rules, so that it has no effect. Applying its Deny rules to all
-	 * pods instead could cut off the whole cluster. */
-	if (!read_pods(&subject, &ret->subject))
+	 * pods instead could cut off the whole cluster. Status reports a fault. */
+	ret->subject_is_unknown = !read_pods(&subject, &ret->subject);
+	if (ret->subject_is_unknown)
 		return;
 	ret->sides[INGRESS] = read_side(field_member(spec, "ingress"), "from", shortened);
 	ret->sides[EGRESS] = read_side(field_member(spec, "egress"), "to", shortened);

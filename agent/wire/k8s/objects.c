@@ -144,7 +144,8 @@ static void object_policy_read(const struct field *spec, struct policy *ret)
 		.tier = TIER_NAMESPACE,
 		.subject = { .type = PEER_PODS, .own_namespace = true },
 	};
-	if (!field_selector(&subject, &ret->subject.pods))
+	ret->subject_is_unknown = !field_selector(&subject, &ret->subject.pods);
+	if (ret->subject_is_unknown)
 		understood = false;
 	if (!read_types(spec, ret->sides) || (spec->json && !cJSON_IsObject(spec->json))) {
 		ret->sides[INGRESS].applies = ret->sides[EGRESS].applies = true;
@@ -410,6 +411,9 @@ static bool read_object(const struct field *root, struct object *ret)
 		object_policy_read(&spec, &ret->policy);
 	else
 		read_pod(root, &metadata, ret);
+	if (shortened && ret->type == OBJECT_POLICY && *ret->ns &&
+	    !json_member(spec.json, "podSelector"))
+		ret->policy.subject_is_unknown = true;
 	if (shortened && ret->type == OBJECT_POLICY && !json_member(spec.json, "policyTypes"))
 		ret->policy.sides[EGRESS].applies = true;
 	return true;

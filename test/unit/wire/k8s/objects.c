@@ -157,11 +157,26 @@ TEST(a_huge_policy_still_isolates)
 	for (int round = 0; round < 2; round++) {
 		CHECK_STR(show_policy(), "own/1 out");
 		CHECK_SCREEN(object.trouble);
-		CHECK(object.source.len < 1000);
+		CHECK(object.source.len < 1000 && !object.policy.subject_is_unknown);
 		REQUIRE(objects_decode(object.source, false, &arena, &object, &err));
 	}
 	REQUIRE(decode("{" POLICY ",'weftShortened':true}", false));
 	CHECK_STR(show_policy(), "own/0 in out");
+	CHECK(object.policy.subject_is_unknown);
+}
+
+TEST(a_huge_cluster_policy_closes_the_pods_that_it_is_known_to_select)
+{
+	static const char format[] =
+		"{'kind':'ClusterNetworkPolicy','metadata':{'name':'a'},'spec':"
+		"{'tier':'Admin','priority':1,'subject':{'namespaces':{}%*s},"
+		"'ingress':[%*s]}}";
+
+	REQUIRE(decode(arena_printf(&arena, format, 0, "", OBJECT_BYTES_MAX, ""), false));
+	CHECK(!object.policy.subject_is_unknown && object.policy.sides[INGRESS].n_rules == 1);
+	CHECK(object.policy.sides[INGRESS].rules[0].action == RULE_DENY);
+	REQUIRE(decode(arena_printf(&arena, format, OBJECT_BYTES_MAX, "", 0, ""), false));
+	CHECK(object.policy.subject_is_unknown && !object.policy.sides[INGRESS].applies);
 }
 
 TEST(a_namespace_has_its_name_as_a_label)

@@ -46,14 +46,15 @@ def test_duplicate_name(lab):
 
 
 def test_cloned_machine(lab):
+    """The copy has n2's pods on record, until it finds that they have no interfaces."""
     copy = lab.faulty = lab.add_node(4)
     shutil.copyfile(lab.n2.machine_id, copy.machine_id)
     for directory in ("/var/lib/weft", "/run/weft"):
         shutil.copytree(lab.n2.root(directory), copy.root(directory),
                         ignore=shutil.ignore_patterns("*.sock"))
     lab.start_agent(copy, ("--name", "n2"))
-    drill(lab, Expected("duplicate-identity", "duplicate-identity|well", culprit=""),
-          lambda: lab.power_off(copy))
+    drill(lab, Expected("duplicate-identity", "duplicate-identity|well", culprit="",
+                        also="foreign-pods"), lambda: lab.power_off(copy))
 
 
 def test_duplicate_address(lab):

@@ -9,6 +9,7 @@ import pytest
 from wefttest import Cluster, wait_until
 from wefttest.addresses import assert_unique, reach
 from wefttest.layout import UNDERLAY
+from wefttest.ledger import wait_leader
 from wefttest.screens import masked
 
 pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.1)]
@@ -94,6 +95,7 @@ def test_forgotten_machine_returns_and_isolates_its_pod(cluster, screen):
     n2 = cluster.nodes[1]
     pod = n2.pods["moved"]
     reach(pod, n2)
+    wait_leader(cluster.nodes[:1], state="alive")
     cluster.nodes[0].invite(n2)
     n2.agent.start()
     n2.agent.wait_status(lambda listed: [one["state"] for one in listed["pods"]] ==

@@ -64,6 +64,37 @@ static const char *reclaim_reason(struct out *out, const struct ledger *ledger,
 	return "has no Node in Kubernetes, and was silent for 5 min";
 }
 
+static void log_access(struct out *out, const struct ledger *ledger, const struct command *command,
+		       const char *manager)
+{
+	const struct access_entry *entry = &command->access.entry;
+	const char *title =
+		entry->kind == ACCESS_HOST
+			? out_text(out, "route to the host %s", node_name(ledger, &entry->nodes[0]))
+			: entries_title(TEXT_BUF(ENTRY), entry);
+
+	if (command->access.removes || entry->kind == ACCESS_MULTICAST)
+		out_event(out, TRACE_AUDIT, "weftctl on %s -> %s is %s", manager, title,
+			  command->access.removes ? "removed" : "added");
+	else
+		out_event(out, TRACE_AUDIT, "weftctl on %s -> %s is added for %s", manager, title,
+			  entry->scopes);
+}
+
+static void log_setting(struct out *out, const struct command *command, const char *manager)
+{
+	const struct setting *setting = &ledger_settings[command->set.setting];
+	uint32_t value = command->set.value;
+
+	out_event(out, TRACE_AUDIT, "%s -> the cluster's setting %s is %s",
+		  command->set.raise ? "a node has a stricter rule"
+				     : out_text(out, "weftctl set on %s", manager),
+		  setting->name,
+		  setting->words[0] ? setting->words[value]
+		  : setting->is_age ? (value ? out_text(out, "%u min", value / 60) : "off")
+				    : out_text(out, "%u", value));
+}
+
 static void log_rights(struct out *out, const struct command *command, const char *manager)
 {
 	if (command->op == COMMAND_TOKEN)
@@ -73,10 +104,6 @@ static void log_rights(struct out *out, const struct command *command, const cha
 	else if (command->op == COMMAND_REVOKE)
 		out_event(out, TRACE_AUDIT, "weftctl token revoke on %s -> token %08x is revoked",
 			  manager, command->revoke.token);
-	else if (command->op == COMMAND_ACCESS)
-		out_event(out, TRACE_AUDIT, "weftctl on %s -> %s is %s", manager,
-			  entries_title(TEXT_BUF(ENTRY), &command->access.entry),
-			  command->access.removes ? "removed" : "added");
 	else if (command->op == COMMAND_RANGE || command->op == COMMAND_POLICIES)
 		out_event(out, TRACE_AUDIT, "weftctl on %s -> the cluster has %s", manager,
 			  command->op == COMMAND_RANGE ? "a new range" : "new policies");
@@ -108,10 +135,10 @@ void describe_command(struct out *out, const struct ledger *ledger, const struct
 			"replaces it");
 		break;
 	case COMMAND_SET:
-		out_log(out, TRACE_INFO, "%s -> the cluster's setting %s is changed",
-			command->set.raise ? "a node has a stricter rule"
-					   : out_text(out, "weftctl set on %s", manager),
-			ledger_settings[command->set.setting].name);
+		log_setting(out, command, manager);
+		break;
+	case COMMAND_ACCESS:
+		log_access(out, ledger, command, manager);
 		break;
 	case COMMAND_RELEASE:
 		out_log(out, TRACE_INFO, "%s releases %zu block%s -> cooling", name,
@@ -134,7 +161,6 @@ void describe_command(struct out *out, const struct ledger *ledger, const struct
 	case COMMAND_ROLE:
 	case COMMAND_TOKEN:
 	case COMMAND_REVOKE:
-	case COMMAND_ACCESS:
 	case COMMAND_RANGE:
 	case COMMAND_POLICIES:
 		log_rights(out, command, manager);

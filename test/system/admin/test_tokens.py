@@ -38,8 +38,13 @@ def test_tokens_end_with_the_role_of_their_maker(cluster):
 
 
 def test_events_name_the_manager(cluster):
-    events = cluster.nodes[0].weftctl("events")
-    assert "weftctl token on n2" in events and "weftctl demote on n1" in events
+    n1 = cluster.nodes[0]
+    n1.weftctl("set", "max-blocks", 20)
+    n1.weftctl("route", "add", "n3", "--network=metrics")
+    events = n1.weftctl("events")
+    for words in ("weftctl token on n2", "weftctl demote on n1", "weftctl set on n1",
+                  "max-blocks is 20", "the host n3 is added for metrics"):
+        assert words in " ".join(events.split())
 
 
 def test_node_that_has_left_needs_a_new_token(cluster):

@@ -88,8 +88,8 @@ static enum exit_status open_host(const struct call *call)
 		json_end(call, json_with("added", call->arg));
 		return EXIT_OK;
 	}
-	show_sentence("%s can reach every service of the host %s, as %s.node.weft", host.scopes,
-		      call->arg, call->arg);
+	show_sentence("%s can reach %s.node.weft on every port that its firewall allows",
+		      host.scopes, call->arg);
 	name_losers(entries_find(rows.config, &host), &host);
 	access_note_empty_networks(call, &host);
 	return EXIT_OK;

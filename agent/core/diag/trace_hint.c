@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Suggests a firewall command when another program's chain has dropped a packet (for trace_hops.c).
- * There are hints only for traffic that Weft needs: the tunnel, probes, and forwarding for pods.
- * The reporting node is not trusted, so addresses and ports come from our own tables, and its table
- * and chain names are used only if they contain no special characters.
+ * There are hints only for traffic that Weft needs or carries: the tunnel, probes, forwarding for
+ * pods, and one port of a host. The reporting node is not trusted, so addresses come from our own
+ * tables, and its table and chain names are used only if they contain no special characters.
  */
 #include "core/diag/private.h"
 
@@ -84,8 +84,11 @@ bool trace_hint_packet(struct diag_ctx *ctx, const struct packet_trace *seen,
 	struct ip_prefix range = ip_prefix_from4(ctx->settings->range);
 	struct firewall_hint_chain chain = chain_of(seen, ret);
 	struct firewall_hint_port port = { .outbound = !*seen->in,
-					   .udp = true,
-					   .number = ctx->settings->probe_port };
+					   .udp = flow->protocol == PROTOCOL_UDP,
+					   .number = flow->port };
+	bool is_probe = port.udp && flow->port == ctx->settings->probe_port;
+	bool is_for_service = trace_hint_device(seen->in) && flow->port != 0 &&
+			      (port.udp || flow->protocol == PROTOCOL_TCP);
 
 	if (flow->from.len == 16 && !prefix48_is_none(ctx->ipam->ipv6.prefix))
 		range = ip6_of_blocks(ctx->ipam->ipv6.prefix, ctx->settings->range,
@@ -107,8 +110,6 @@ bool trace_hint_packet(struct diag_ctx *ctx, const struct packet_trace *seen,
 		return firewall_hint_open_device(ret->command, &chain, &port.peers,
 						 trace_hint_device(seen->in));
 	}
-	if (flow->protocol != PROTOCOL_UDP || flow->port != port.number)
-		return false;
-	return ip_prefix_has(range, &flow->to) &&
+	return (is_probe || is_for_service) && ip_prefix_has(range, &flow->to) &&
 	       firewall_hint_open_port(ret->command, &chain, &port);
 }

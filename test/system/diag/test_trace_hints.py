@@ -160,6 +160,15 @@ class TestUfw:
         assert_hint_works(report, n2, pair, traffic)
         trace(n3, ["n3", db.address, "udp/53"], "arrives", (n3, db.address))
 
+    def test_hint_opens_one_port_of_an_open_host(self, web, db):
+        n1, n2 = web.node, db.node
+        n1.weftctl("route", "add", "n2", "--network=weft")
+        words, traffic = [web.address, "n2", "udp/7"], (web, n2.overlay_address(), 7)
+        report = trace(n1, words, "dropped", traffic)
+        assert report["next"].startswith("ufw ")
+        assert_hint_works(report, n2, words, traffic)
+        trace(n1, [web.address, "n2", "udp/8"], "dropped", (web, n2.overlay_address(), 8))
+
     def test_another_host_stays_outside(self, cluster, db):
         n2, router = db.node, cluster.router
         router.ip(f"route replace {db.address} via {n2.address}")

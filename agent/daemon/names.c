@@ -77,6 +77,7 @@ static void add_line(void *arg, const char *key, const char *scope, const char *
 
 	for (size_t i = 0; key[i]; i++)
 		line[i] = (char)tolower(line[i]);
+	/* Only a name on a network can be an alias. weft/containers.h lists the kinds of lines. */
 	if (isalnum((unsigned char)*key) && *scope != '+' && text_is_internet_name(key))
 		note_hiding(lines, key, scope, value);
 	lines->n_bytes += strlen(line);

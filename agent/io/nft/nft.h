@@ -119,7 +119,7 @@ enum nft_part {
 	NFT_PART_NAT,
 	NFT_PART_ADDRESS_NAT, /* NAT to a specific address (module nft_nat) */
 	NFT_PART_FIB,
-	NFT_PART_LOG,
+	NFT_PART_LOG,     /* logging and rate limits */
 	NFT_PART_REWRITE, /* rewriting packet headers, which a user namespace may forbid */
 	NFT_PARTS
 };

@@ -16,7 +16,7 @@ import pytest
 from wefttest import build_directory, guards, lint
 from wefttest.lint import assert_clean
 
-pytestmark = [pytest.mark.slow, pytest.mark.time_limit(900)]
+pytestmark = pytest.mark.time_limit(900)
 
 # These only stop a mutant that loops. The longest story needs about 30 s on a slow machine.
 CPU_LIMIT_S, MEMORY_LIMIT = 90, 2 << 30
@@ -134,6 +134,7 @@ def test_unit_tests_and_stories_kill_their_mutants():
                  "Write a unit test or a story that fails with WEFT_MUTANT=NAME.")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name, story", SIMULATED.items())
 def test_the_simulator_kills(name, story):
     worlds = [[sim(), "--seed", str(seed)] for seed in range(1, 21)]

@@ -255,9 +255,9 @@ static void prepare_host(const struct ledger *ledger, const struct access_entry 
 {
 	const struct peer_row *node = ledger_member(ledger, &host->nodes[0]);
 
-	if (!node || host->n_nodes != 1 || host->prefix.ip.len > 0)
+	if (!node || RULE(host_is_one_node, host->n_nodes != 1 || host->prefix.ip.len > 0))
 		ledger_reply(reply, OUTCOME_DENIED, "that node is not in the cluster");
-	else if (*node->node_ref)
+	else if (RULE(host_is_plain, *node->node_ref))
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "%s is a Kubernetes Node, which all pods can reach already",
 			     node->name);

@@ -152,7 +152,8 @@ static bool add_token(struct ledger *ledger, const struct command *command, stru
 		return false;
 	}
 	/* The maker may have been demoted while its command was waiting. */
-	if (!managers_allow(&ledger->config, &command->observed.operator_node)) {
+	if (RULE(token_maker_is_manager,
+		 !managers_allow(&ledger->config, &command->observed.operator_node))) {
 		ledger_reply(reply, OUTCOME_DENIED, "only a manager may do this");
 		return false;
 	}

@@ -463,6 +463,17 @@ TEST(only_a_manager_leads)
 	harness_done(&h);
 }
 
+TEST(a_token_whose_maker_was_demoted_meanwhile_is_not_stored)
+{
+	struct command add = { .op = COMMAND_TOKEN, .token.key = sign_key_of(100).pk };
+
+	create_ledger();
+	set_role(1, &h.ledger, 2, true);
+	set_role(1, &h.ledger, 2, false);
+	CHECK_INT(apply_as(2, &h.ledger, add), OUTCOME_DENIED);
+	harness_done(&h);
+}
+
 TEST(the_lists_are_bounded)
 {
 	create_ledger();

@@ -37,14 +37,21 @@ static struct command add_route(uint8_t len, unsigned gateway)
 	return command;
 }
 
+static struct command open_host(unsigned node)
+{
+	struct command command = command_of(1, 0, COMMAND_ACCESS);
+
+	command.access.entry = (struct access_entry){ ACCESS_HOST, "shop", 1, { uid_of(node) } };
+	return command;
+}
+
 TEST(an_open_host_is_one_entry_that_goes_with_its_node)
 {
-	struct command open = command_of(1, 0, COMMAND_ACCESS), of_stranger;
+	struct command open = open_host(NODE), of_stranger = open_host(99), of_two = open;
 	struct ledger ledger = ledger_with_node();
 
-	open.access.entry = (struct access_entry){ ACCESS_HOST, "shop", 1, { uid_of(NODE) } };
-	of_stranger = open;
-	of_stranger.access.entry.nodes[0] = uid_of(99);
+	of_two.access.entry.nodes[of_two.access.entry.n_nodes++] = uid_of(1);
+	CHECK_INT(apply_command(&ledger, of_two, false).outcome, OUTCOME_DENIED);
 	CHECK_INT(apply_command(&ledger, of_stranger, false).outcome, OUTCOME_DENIED);
 	must_apply(&ledger, open);
 	strcpy(open.access.entry.scopes, "blog");
@@ -98,7 +105,7 @@ TEST(overlapping_routes_need_the_same_gateways)
 	ledger_done(&ledger);
 }
 
-TEST(a_client_needs_a_plain_machine)
+TEST(a_client_and_an_open_host_need_a_plain_machine)
 {
 	struct ledger ledger = ledger_of(16);
 	struct command kubernetes_node = attach_of(NODE, "n2");
@@ -107,6 +114,7 @@ TEST(a_client_needs_a_plain_machine)
 	must_apply(&ledger, attach_of(1, "n1"));
 	must_apply(&ledger, kubernetes_node);
 	CHECK(apply_command(&ledger, add_client(1), false).outcome == OUTCOME_DENIED);
+	CHECK(apply_command(&ledger, open_host(NODE), false).outcome == OUTCOME_DENIED);
 	ledger_done(&ledger);
 }
 

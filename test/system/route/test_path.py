@@ -111,10 +111,11 @@ def test_full_packets_pass_and_larger_ones_do_not(pods):
 
 def unowned_address(cluster):
     """Blocks are drawn by lot, so no address can be named beforehand."""
-    owned = {b["prefix"] for b in cluster.nodes[0].agent.status("ipam")["blocks"]}
+    runs = cluster.nodes[0].agent.status("ipam")["blocks"]
+    owned = [ipaddress.ip_network(run["prefix"]) for run in runs if run["state"] == "owned"]
     assert len(owned) >= len(cluster.nodes), f"n1 knows of the blocks {owned} only"
     blocks = ipaddress.ip_network(RANGE).subnets(new_prefix=26)
-    return str(next(block for block in blocks if str(block) not in owned)[7])
+    return str(next(block for block in blocks if not any(map(block.overlaps, owned)))[7])
 
 
 def test_unowned_address_is_unreachable(cluster, pods):

@@ -36,7 +36,9 @@ def test_disk_full(lab):
 def test_run_full(lab):
     """The last page of the pods' records has room for some more."""
     def stays_full():
-        """weft-dns gives a page back when it lets go of an old table of names."""
+        """weft-dns gives a page back when it lets go of an old table of names. It looks for a new
+        one only when a datagram wakes it."""
+        lab.n2.run("bash", "-c", "echo >/dev/udp/127.0.0.1/785")
         holds_old_table = "(deleted)" in lab.n2.run("grep", "/run/", maps, check=False).stdout
         lab.n2.run("sh", "-c", "cat /dev/zero >>/run/junk", check=False)
         return not holds_old_table

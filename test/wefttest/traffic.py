@@ -17,6 +17,7 @@ process, which is much cheaper.
 
 import contextlib
 import ctypes
+import errno
 import json
 import os
 import select
@@ -343,9 +344,10 @@ class Dial:
         return sock
 
     def is_answered(self, sock):
-        """A reset or an ICMP error counts: a refusal must be silent."""
+        """A reset or an ICMP error counts: a refusal must be silent. On a busy machine we may
+        wait until TCP gives up, which also wakes the socket."""
         if self.protocol != "icmp":
-            return True
+            return sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) != errno.ETIMEDOUT
         packet = sock.recv(2048)
         return packet[0] == 129 if self.six else packet[20] == 0
 
@@ -370,6 +372,8 @@ def answered(allowed, refused, seconds=WAIT_S):
                     sock.sendto(*sock.recvfrom(64))
                 elif waiting[sock].is_answered(sock):
                     found.add(waiting.pop(sock).name)
+                elif sock in tcp:
+                    del waiting[sock]
 
 
 def assert_verdicts(allowed=(), refused=(), what=""):

@@ -2,6 +2,7 @@
 """A network is a boundary for packets. test/system/runtimes has the same with real runtimes."""
 
 import json
+import socket
 from types import SimpleNamespace
 
 import pytest
@@ -66,11 +67,23 @@ def test_packets_without_a_conntrack_entry_stay_apart(app, stranger, family):
     assert "dport=7 " not in app.db.node.run("conntrack", "-L")
 
 
-def test_nodes_and_the_outside_stay_in_reach(cluster, app):
-    n2 = cluster.nodes[1]
+def test_own_host_and_the_outside_stay_in_reach(cluster, app):
+    n1, n2 = cluster.nodes
     assert_verdicts([Dial(n2, app.db), Dial(n2, app.db, address=app.db.address6),
-                     Dial(app.db, n2, address=n2.overlay_address()),
-                     Dial(app.db, cluster.outside, address=OUTSIDE)])
+                     Dial(app.db, n1, address=n1.overlay_address()),
+                     Dial(app.db, cluster.outside, address=OUTSIDE)],
+                    refused=[Dial(app.db, n2, address=n2.overlay_address())])
+
+
+def test_rig_does_not_take_a_timeout_for_an_answer(cluster, app):
+    class HastyDial(Dial):
+        def start(self):
+            sock = traffic.new_socket(self.source, False, socket.SOCK_STREAM)
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 1)
+            sock.connect_ex((self.address, self.port))
+            return sock
+    n2 = cluster.nodes[1]
+    assert not traffic.answered([HastyDial(app.db, n2, address=n2.overlay_address())], [], 2)
 
 
 def test_published_port_is_open_to_other_networks(app):

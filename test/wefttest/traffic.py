@@ -17,6 +17,7 @@ process, which is much cheaper.
 
 import contextlib
 import ctypes
+import enum
 import errno
 import json
 import os
@@ -321,6 +322,12 @@ def send_ping(sock, address):
     sock.sendto(head + b"\0\1\0\1", (address, 0))
 
 
+class Outcome(enum.Enum):
+    OPEN = enum.auto()
+    REJECTED = enum.auto()  # by a reset or an ICMP error
+    SILENT = enum.auto()
+
+
 class Dial:
     """One try. `to` is the place where the address leads."""
 
@@ -343,17 +350,24 @@ class Dial:
             send_ping(sock, self.address)
         return sock
 
-    def is_answered(self, sock):
-        """A reset or an ICMP error counts: a refusal must be silent. On a busy machine we may
-        wait until TCP gives up, which also wakes the socket."""
-        if self.protocol != "icmp":
-            return sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) != errno.ETIMEDOUT
-        packet = sock.recv(2048)
-        return packet[0] == 129 if self.six else packet[20] == 0
+    def outcome(self, sock):
+        """What has woken the socket. On a busy machine we may wait until TCP gives up."""
+        if self.protocol == "icmp":
+            packet = sock.recv(2048)
+            is_echo = packet[0] == 129 if self.six else packet[20] == 0
+            return Outcome.OPEN if is_echo else Outcome.SILENT
+        try:
+            sock.recv(64, socket.MSG_PEEK)
+        except BlockingIOError:
+            pass  # a TCP connection stands, and has no data
+        except OSError as error:
+            return Outcome.SILENT if error.errno == errno.ETIMEDOUT else Outcome.REJECTED
+        return Outcome.OPEN
 
 
 def answered(allowed, refused, seconds=WAIT_S):
-    """Knocks at all dials at once, the refused ones first. Returns the names of the open ones."""
+    """Knocks at all dials at once, the refused ones first. Returns the names of the open ones.
+    A refusal must be silent, so a refused dial that is rejected is among them."""
     with contextlib.ExitStack() as stack:
         dials, found = [*refused, *allowed], set()
         servers = {key: stack.enter_context(listen(*key))
@@ -370,7 +384,10 @@ def answered(allowed, refused, seconds=WAIT_S):
             for sock in ready:
                 if sock in echoes:
                     sock.sendto(*sock.recvfrom(64))
-                elif waiting[sock].is_answered(sock):
+                    continue
+                outcome = waiting[sock].outcome(sock)
+                if outcome is Outcome.OPEN or (outcome is Outcome.REJECTED and
+                                               waiting[sock] in refused):
                     found.add(waiting.pop(sock).name)
                 elif sock in tcp:
                     del waiting[sock]
@@ -380,7 +397,7 @@ def assert_verdicts(allowed=(), refused=(), what=""):
     """Tries each dial once. The allowed ones must connect, and the others must get no answer."""
     found = answered(allowed, refused)
     wrong = [f"{dial.name} was let through" for dial in refused if dial.name in found]
-    wrong += [f"{dial.name} got no answer" for dial in allowed if dial.name not in found]
+    wrong += [f"{dial.name} did not connect" for dial in allowed if dial.name not in found]
     if wrong:
         raise RigError("; ".join(wrong) + (f" ({what})" if what else ""))
 

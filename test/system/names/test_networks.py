@@ -86,6 +86,14 @@ def test_rig_does_not_take_a_timeout_for_an_answer(cluster, app):
     assert not traffic.answered([HastyDial(app.db, n2, address=n2.overlay_address())], [], 2)
 
 
+@pytest.mark.parametrize("what", ["tcp/80", "udp/80"])
+def test_rig_takes_a_rejection_for_neither_verdict(cluster, app, what):
+    nobody_listens = Dial(app.db, cluster.outside, what, cluster.nodes[0].overlay_address())
+    is_open = Dial(app.db, cluster.outside, "icmp", OUTSIDE)
+    assert not traffic.answered([nobody_listens], [], 0.5)
+    assert nobody_listens.name in traffic.answered([is_open], [nobody_listens])
+
+
 def test_published_port_is_open_to_other_networks(app):
     assert_verdicts([Dial(source, app.db, "tcp/8080", app.db.node.address)
                      for source in (app.near, app.far)])

@@ -24,8 +24,10 @@ ROWS = {
     "70_percent": (on_cable(lose(70)), Expected(ANY, also="down|leader-missing|relayed")),
     "5_percent_one_way": (in_pair(lose(5))[:1], Expected("packet-loss")),
     "30_percent_in_a_pair": (in_pair(lose(30)), Expected("packet-loss|relayed", within_s=20)),
-    # A bad cable hits long frames. A bundle chooses its link by the source port.
-    "long_frames": (on_cable(f"meta length gt 1000 {lose(40)}"), Expected(ANY)),
+    # A bad cable hits long frames. Few probes are long, so one pair may notice that before the
+    # others do, and try a relay whose link is no better.
+    "long_frames": (on_cable(f"meta length gt 1000 {lose(40)}"), Expected(ANY, also="relayed")),
+    # A bundle chooses its link by the source port.
     "dead_link_in_a_bundle": (on_cable(f"{TUNNEL} udp sport & 3 == 1 drop"),
                               Expected("packet-loss")),
     # A veth has no offload to break, so the switch drops what a wrong checksum would.

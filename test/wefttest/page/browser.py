@@ -12,6 +12,7 @@ import subprocess
 import tempfile
 
 from wefttest import NotYet, RigError, Skip, wait_until
+from wefttest.place import child_of
 
 ANSWER_S = 120
 WIRE_MAX = 150_000  # bytes that one visit of the page may cost
@@ -21,6 +22,9 @@ FLAGS = ("--headless", "--no-sandbox", "--disable-gpu", "--no-zygote", "--hide-s
          "--remote-debugging-pipe", "--no-first-run", "--disable-background-networking",
          "--disable-component-update", "--disable-extensions", "--no-proxy-server",
          "--disable-dev-shm-usage", "--disable-crash-reporter")
+# Chromium's crash handlers leave its process group, and end only some time after it. A namespace of
+# processes ends with its first one.
+ENCLOSED = ("unshare", "--pid", "--fork", "--kill-child", "--mount-proc")
 
 
 def need_chromium():
@@ -42,7 +46,7 @@ class Browser:
                                         for fd in (reads, writes)], 3):
                 os.dup2(fd, place)
         self.process = subprocess.Popen(
-            ["chromium", *FLAGS, f"--user-data-dir={self.home.name}", "about:blank"],
+            [*ENCLOSED, "chromium", *FLAGS, f"--user-data-dir={self.home.name}", "about:blank"],
             env={"PATH": os.defpath, "HOME": self.home.name}, close_fds=False,
             preexec_fn=as_3_and_4, start_new_session=True, stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
@@ -56,7 +60,8 @@ class Browser:
         return self
 
     def __exit__(self, *_):
-        os.killpg(self.process.pid, signal.SIGKILL)
+        if self.process.poll() is None:
+            os.kill(child_of(self.process.pid), signal.SIGKILL)
         self.process.wait()
         os.close(self.input)
         os.close(self.output)

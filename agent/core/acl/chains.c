@@ -428,31 +428,47 @@ static bool add_need(struct need_sum *sum, const struct need *need)
 	       GUARD(policy_space_sets, sum->n_sets <= NS_SETS_MAX);
 }
 
-static bool is_counted(const struct local *first, const struct local *local, size_t direction)
+/* The ids of the chains that a namespace's total includes, in ascending order. */
+struct counted {
+	size_t n, cap;
+	uint64_t *chains;
+};
+
+static size_t place_of_chain(const struct counted *counted, uint64_t chain)
 {
-	for (const struct local *other = first; other; other = other->sibling)
-		if (other->fits && other->needs[direction].chain == local->needs[direction].chain)
-			return true;
-	return false;
+	return VEC_LOWER_BOUND(counted->n, i, counted->chains[i] < chain);
+}
+
+static bool is_counted(const struct counted *counted, const struct need *need)
+{
+	size_t at = place_of_chain(counted, need->chain);
+
+	return need->chain == 0 || (at < counted->n && counted->chains[at] == need->chain);
 }
 
 /* Adds the pod's rules and sets to the total, counting shared ones once. Returns false, and adds
  * nothing, if the pod does not fit. */
-static bool add_pod_needs(struct need_sum *sum, const struct local *first,
-			  const struct local *local)
+static bool add_pod_needs(struct need_sum *sum, struct counted *counted, const struct local *local)
 {
+	const struct need *needs = local->needs;
 	struct need_sum with;
 
 	/* If the pod shares both chains with pods that are already counted, it adds nothing. Return
 	 * before copying the 4 KiB `sum`, since this is the usual case and we get here for every
 	 * local pod whenever a pod is added. */
-	if (is_counted(first, local, INGRESS) && is_counted(first, local, EGRESS))
+	if (is_counted(counted, &needs[INGRESS]) && is_counted(counted, &needs[EGRESS]))
 		return true;
 	with = *sum;
 	for (size_t d = 0; d < DIRECTIONS; d++)
-		if (!is_counted(first, local, d) && !add_need(&with, &local->needs[d]))
+		if (!is_counted(counted, &needs[d]) && !add_need(&with, &needs[d]))
 			return false;
 	*sum = with;
+	for (size_t d = 0; d < DIRECTIONS; d++) {
+		size_t at = place_of_chain(counted, needs[d].chain);
+
+		if (!is_counted(counted, &needs[d]))
+			*VEC_INSERT(counted->chains, counted->n, counted->cap, at) = needs[d].chain;
+	}
 	return true;
 }
 
@@ -461,15 +477,15 @@ static bool add_pod_needs(struct need_sum *sum, const struct local *first,
 static void share_budget(struct local *first)
 {
 	struct need_sum sum = { 0 };
+	struct counted counted = { 0 };
 
-	for (struct local *local = first; local; local = local->sibling) {
+	for (struct local *local = first; local; local = local->sibling)
 		local->did_fit = local->fits;
-		local->fits = false;
-	}
 	for (int did_fit = 1; did_fit >= 0; did_fit--)
 		for (struct local *local = first; local; local = local->sibling)
 			if (local->did_fit == did_fit)
-				local->fits = add_pod_needs(&sum, first, local);
+				local->fits = add_pod_needs(&sum, &counted, local);
+	free(counted.chains);
 }
 
 static void settle_namespaces(struct policies *policies, struct sorted *known)

@@ -576,6 +576,8 @@ static void print_fast_path(uint32_t state)
 		[FAST_PATH_EBPF_REFUSED] = "no: the kernel refuses it; see 'weftctl events'",
 		[FAST_PATH_EBPF_FAILED] = "no: packets were lost with it; see 'weftctl events'",
 		[FAST_PATH_EBPF_IPSEC] = "no: it would bypass the IPsec policies of this host",
+		[FAST_PATH_EBPF_NO_SYSCTLS] = "no: weft-fast cannot set conntrack's sysctls; "
+					      "see its log",
 	};
 
 	if (state != FAST_PATH_UNKNOWN && state < ARRAY_SIZE(texts))

@@ -436,7 +436,8 @@ void agent_ebpf_close(struct agent *agent);
 void agent_ebpf_trace(struct agent *agent, const struct want_capture *want);
 enum fast_path agent_ebpf_path(const struct agent *agent);
 uint64_t agent_ebpf_count(const struct agent *agent, enum ebpf_counter counter);
-void agent_ebpf_before_pass(struct agent *agent);
+/* For `weftd --reset`: gives conntrack's sysctls the values that they had before weft-fast. */
+void agent_ebpf_restore_sysctls(const struct directory *run, struct log *log);
 /* Removes the eBPF programs, because the packets that they send do not reach `peer_ip`. */
 void agent_ebpf_fall_back(struct agent *agent, uint32_t peer_ip);
 

@@ -109,17 +109,14 @@ static void run_pass(struct agent *agent)
 		 * so a pass could write a mixture of old and new state. */
 		return;
 	k->pass_due = false;
-	agent_ebpf_before_pass(agent);
+	if (agent->options->ebpf)
+		ebpf_prepare_rules(agent->kernel);
+	ebpf_before_pass(agent->ebpf_programs);
 	audited = dataplane_pass(agent->kernel, &report);
 	if (agent->options->ebpf)
 		ebpf_prepare_devices(agent->kernel);
 	agent_access_follow_paths(agent);
-	/* The eBPF fast path skips the firewall for flows that were accepted before. An audit may
-	 * have changed routes or rules, so make every flow take the kernel's normal path until it
-	 * is accepted again. */
-	if (audited)
-		ebpf_doubt_all(agent->ebpf_programs);
-	ebpf_sync(agent->ebpf_programs);
+	ebpf_after_pass(agent->ebpf_programs, audited);
 	report.fast_path = agent_ebpf_path(agent);
 	report.ipvs = agent->config.k8s &&
 		      veth_link_index(dataplane_route_socket(agent->kernel), "kube-ipvs0") != 0;

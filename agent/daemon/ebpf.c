@@ -5,14 +5,15 @@
  * descriptors or with an error. Running without eBPF is not a fault: all packets then take the
  * kernel's normal path.
  *
- * The tc filters remain if the agent is killed. The next agent detects this from the leftover
- * socket file, and removes them before it first updates the kernel.
+ * The tc filters remain if the agent is killed, and go on working. The next agent removes them when
+ * it starts, because it cannot tell them about its changes.
  */
 #include "daemon/daemon.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -22,6 +23,7 @@
 #include "io/os/local_server.h"
 #include "weft/fds.h"
 #include "weft/paths.h"
+#include "weft/sysctl.h"
 
 enum { TICK_MS = 1000 };
 
@@ -30,11 +32,8 @@ struct agent_ebpf {
 	enum fast_path state;
 	int listener, connection;
 	bool has_offer;
-	bool was_killed; /* the previous agent was killed, and may have left filters */
-	bool is_watching;
 	uint32_t traced[2];
 	struct loop_timer timer;
-	struct loop_watch requests;
 	struct err logged;
 };
 
@@ -45,6 +44,8 @@ static enum fast_path state_of_error(int code)
 		return FAST_PATH_EBPF_NOT_PERMITTED;
 	case EBPF_IPSEC:
 		return FAST_PATH_EBPF_IPSEC;
+	case EBPF_NO_SYSCTLS:
+		return FAST_PATH_EBPF_NO_SYSCTLS;
 	case EBPF_UNSUPPORTED:
 		return FAST_PATH_OLD_KERNEL;
 	default:
@@ -63,28 +64,65 @@ static void refuse_programs(struct agent *agent, const struct err *err)
 	ebpf->state = state_of_error(err->code);
 }
 
-/* ---- the connection to weft-fast */
+/* ---- conntrack's sysctls, which weft-fast raises */
 
-static void on_requests(void *arg)
+/* weft-fast changes nothing until it has connected to us. The first record stays, since a later
+ * agent finds the raised values. A reboot removes the file and resets the sysctls. */
+static void record_sysctls(struct agent *agent)
 {
-	ebpf_leases_grant(((struct agent *)arg)->ebpf_programs);
+	const struct directory *run = &agent->claim.run;
+	uint32_t before[EBPF_SYSCTLS];
+	struct err err = { 0 };
+
+	if (file_exists(run->path, WEFT_SYSCTLS_NAME))
+		return;
+	for (size_t i = 0; i < EBPF_SYSCTLS; i++)
+		if (sysctl_read(ebpf_sysctls[i].name, &before[i]) < 0)
+			before[i] = ebpf_sysctls[i].by_default; /* conntrack is not loaded yet */
+	if (file_swap(run, WEFT_SYSCTLS_NAME,
+		      (struct bytes){ (const uint8_t *)before, sizeof(before) }, false, &err) < 0)
+		log_line(agent->log, LOG_WARN, "%s -> a reset will not restore conntrack's sysctls",
+			 ERR_TEXT(&err));
 }
 
-/* Removes the eBPF programs, and stops watching their ring buffer. The event loop closes that
- * watch, `requests`, asynchronously, so new programs must not reuse it before the next timer
- * tick. */
+/* A sysctl that no longer has our value was set by somebody else, and stays. */
+void agent_ebpf_restore_sysctls(const struct directory *run, struct log *log)
+{
+	uint32_t before[EBPF_SYSCTLS], now = 0;
+	struct bytes record = { 0 };
+
+	(void)file_read(run, WEFT_SYSCTLS_NAME, sizeof(before), &record, NULL);
+	for (size_t i = 0; record.len == sizeof(before) && i < EBPF_SYSCTLS; i++) {
+		const struct ebpf_sysctl *ours = &ebpf_sysctls[i];
+		int result;
+
+		memcpy(before, record.data, sizeof(before));
+		if (before[i] >= ours->value || sysctl_read(ours->name, &now) < 0 ||
+		    now != ours->value)
+			continue;
+		result = sysctl_write(ours->name, before[i]);
+		if (result < 0)
+			log_line(log, LOG_WARN,
+				 "set net.netfilter.%s back to %u: %s -> stays at %u", ours->name,
+				 before[i], strerror(-result), now);
+		else
+			log_line(log, LOG_INFO, "net.netfilter.%s -> set back to %u", ours->name,
+				 before[i]);
+	}
+	free((void *)(uintptr_t)record.data);
+}
+
+/* ---- the connection to weft-fast */
+
 static void drop_programs(struct agent *agent)
 {
 	struct agent_ebpf *ebpf = agent->ebpf;
 
 	for (enum ebpf_counter i = 0; i < EBPF_COUNTERS; i++)
 		ebpf->earlier[i] += ebpf_count(agent->ebpf_programs, i);
-	if (ebpf->is_watching)
-		loop_watch_close(&ebpf->requests);
 	if (agent->ebpf_programs)
 		ebpf_free(agent->ebpf_programs);
 	agent->ebpf_programs = NULL;
-	ebpf->is_watching = false;
 }
 
 static void drop_connection(struct agent *agent)
@@ -97,13 +135,6 @@ static void drop_connection(struct agent *agent)
 	ebpf->connection = -1;
 	ebpf->has_offer = false;
 	ebpf->state = FAST_PATH_NOT_LOADED;
-}
-
-static bool watch_requests(struct agent *agent, int fd)
-{
-	agent->ebpf->is_watching = loop_watch_init(&agent->loop, &agent->ebpf->requests, fd,
-						   on_requests, agent, &(struct err){ 0 }) == 0;
-	return agent->ebpf->is_watching;
 }
 
 /* Handles an offer, and takes ownership of its descriptors. Returns false after a temporary
@@ -124,13 +155,16 @@ static bool accept_offer(struct agent *agent, struct ebpf_offer offer, size_t n,
 		err_refuse(&err, EBPF_UNSUPPORTED, "the fast path needs Linux 6.1");
 	else if (offer.error == EBPF_IPSEC)
 		err_refuse(&err, EBPF_IPSEC, "eBPF would bypass the IPsec policies of this host");
+	else if (offer.error == EBPF_NO_SYSCTLS)
+		err_refuse(&err, EBPF_NO_SYSCTLS,
+			   "weft-fast cannot set conntrack's sysctls: see its log");
 	else if (offer.error)
 		err_refuse(&err, offer.error == EPERM ? EPERM : EINVAL,
 			   "weft-fast %s load its programs: see its log",
 			   offer.error == EPERM ? "is not permitted to" : "cannot");
 	else if (ebpf_new(agent->kernel, fds, agent->ebpf->traced, &agent->ebpf_programs, &err) ==
 		 0)
-		return watch_requests(agent, fds[EBPF_REQUESTS]);
+		return true;
 	for (size_t i = 0; i < n; i++)
 		close(fds[i]);
 	refuse_programs(agent, &err);
@@ -209,7 +243,7 @@ static void on_timer(void *arg)
 	enum fast_path before = agent->ebpf->state;
 
 	loop_timer_start(&agent->ebpf->timer, TICK_MS);
-	if (agent->end != AGENT_RUNNING || agent->ebpf->was_killed)
+	if (agent->end != AGENT_RUNNING)
 		return;
 	follow_connection(agent);
 	if (agent->ebpf_programs)
@@ -232,23 +266,6 @@ void agent_ebpf_fall_back(struct agent *agent, uint32_t peer_ip)
 	drop_programs(agent);
 	agent->ebpf->state = FAST_PATH_EBPF_FAILED;
 	agent_dataplane_audit(agent);
-}
-
-static void remove_socket(const struct agent *agent)
-{
-	(void)unlinkat(agent->claim.run.fd, WEFT_FAST_SOCKET_NAME, 0);
-}
-
-void agent_ebpf_before_pass(struct agent *agent)
-{
-	struct agent_ebpf *ebpf = agent->ebpf;
-
-	if (ebpf->was_killed && ebpf_take_over(agent->kernel)) {
-		ebpf->was_killed = false;
-		if (ebpf->listener < 0)
-			remove_socket(agent);
-	}
-	ebpf_sync(agent->ebpf_programs);
 }
 
 void agent_ebpf_trace(struct agent *agent, const struct want_capture *want)
@@ -279,13 +296,16 @@ int agent_ebpf_open(struct agent *agent, struct err *err)
 	agent->ebpf = ebpf;
 	ebpf->state = agent->options->ebpf ? FAST_PATH_NOT_LOADED : FAST_PATH_OFF;
 	ebpf->listener = ebpf->connection = -1;
-	ebpf->was_killed = faccessat(run->fd, WEFT_FAST_SOCKET_NAME, F_OK, 0) == 0;
 	agent_ebpf_check_open(agent);
-	if (!agent->options->ebpf || agent->config.gossip_only)
+	if (agent->config.gossip_only)
+		return 0;
+	(void)ebpf_sweep(dataplane_route_socket(agent->kernel), NULL);
+	if (!agent->options->ebpf)
 		return 0;
 	if (snprintf(path, sizeof(path), "%s/" WEFT_FAST_SOCKET_NAME, run->path) >=
 	    (int)sizeof(path))
 		return err_set(err, ENAMETOOLONG, "create a socket in '%s'", run->path);
+	record_sysctls(agent);
 	ebpf->listener = local_server_listen(&(struct local_address){ path }, err);
 	if (ebpf->listener < 0)
 		return ebpf->listener;
@@ -301,6 +321,5 @@ void agent_ebpf_close(struct agent *agent)
 		return;
 	drop_connection(agent);
 	close(agent->ebpf->listener);
-	if (!agent->ebpf->was_killed)
-		remove_socket(agent);
+	(void)unlinkat(agent->claim.run.fd, WEFT_FAST_SOCKET_NAME, 0);
 }

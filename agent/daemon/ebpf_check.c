@@ -5,8 +5,9 @@
  * not notice.
  *
  * The agent already tests each path with a TCP connection that does not use eBPF. While the fast
- * path carries traffic, this file repeats each successful test through eBPF. After a failure, it
- * alternates tests without and with eBPF, so that packet loss or an outage is not blamed on eBPF.
+ * path carries traffic, this file repeats each successful test twice: once so that the programs see
+ * the kernel's headers, and once through eBPF. After a failure it goes on alternating the two, so
+ * that packet loss or an outage is not blamed on eBPF.
  */
 #include "daemon/daemon.h"
 
@@ -33,11 +34,14 @@ static uint64_t count_wrapped(const struct agent *agent)
 	return agent_ebpf_count(agent, EBPF_BYTES_OUT) + agent_ebpf_count(agent, EBPF_BYTES_IN);
 }
 
-static void start_test(struct agent_ebpf_check *check, uint32_t peer_ip, bool with_ebpf)
+static void start_test(struct agent *agent, uint32_t peer_ip, bool with_ebpf)
 {
+	struct agent_ebpf_check *check = agent->ebpf_check;
 	struct tcp_test test = { check->own_ip, peer_ip, .timeout_ms = check->timeout_ms };
 
-	check->sockets.priority = with_ebpf ? EBPF_TEST_PRIORITY : 0;
+	if (!with_ebpf)
+		ebpf_test_begin(agent->ebpf_programs);
+	check->sockets.priority = with_ebpf ? EBPF_TEST_PRIORITY : EBPF_WATCH_PRIORITY;
 	tcp_probes_start(&check->sockets, &test);
 }
 
@@ -45,14 +49,16 @@ static void on_tested(void *arg, const struct tcp_test *test)
 {
 	struct agent *agent = arg;
 	struct agent_ebpf_check *check = agent->ebpf_check;
-	bool with_ebpf = check->sockets.priority != 0;
+	bool with_ebpf = check->sockets.priority == EBPF_TEST_PRIORITY;
 	bool blames_ebpf = with_ebpf ? !test->passed : test->passed;
 
 	check->wrapped_bytes = count_wrapped(agent);
 	if (!blames_ebpf || !agent->ebpf_programs || agent->end != AGENT_RUNNING)
 		return;
-	if (with_ebpf || ++check->n_failed < FAILURES)
-		start_test(check, test->peer_ip, !with_ebpf);
+	if (!ebpf_test_is_ready(agent->ebpf_programs))
+		return; /* eBPF does not encapsulate for this peer */
+	if (with_ebpf || check->n_failed++ < FAILURES)
+		start_test(agent, test->peer_ip, !with_ebpf);
 	else
 		agent_ebpf_fall_back(agent, test->peer_ip);
 }
@@ -87,8 +93,7 @@ void agent_ebpf_check_tick(struct agent *agent)
 	check->cursor = block + 1;
 	check->n_failed = 0;
 	peer_ip = agent->range.ip + (uint32_t)block * BLOCK_SIZE + BLOCK_NODE_OFFSET;
-	if (ebpf_wraps_for(agent->ebpf_programs, peer_ip))
-		start_test(check, peer_ip, true);
+	start_test(agent, peer_ip, false);
 }
 
 void agent_ebpf_check_open(struct agent *agent)

@@ -26,7 +26,7 @@ static void add_traffic(struct agent *agent, struct scrape *scrape)
 	struct dataplane *kernel = agent->kernel;
 	uint32_t tunnel = dataplane_transport_index(kernel, TRANSPORT_TUNNEL);
 	uint32_t wg = dataplane_transport_index(kernel, TRANSPORT_WG);
-	static const char *const labels[] = { "in", "out", "local", "full" };
+	static const char *const labels[] = { "in", "out", "local" };
 	uint64_t in, out;
 
 	if (wg && rtnl_count_bytes(dataplane_route_socket(kernel), wg, &in, &out)) {
@@ -38,9 +38,8 @@ static void add_traffic(struct agent *agent, struct scrape *scrape)
 	metrics_add(scrape, METRIC_TUNNEL_BYTES, "in", in + agent_ebpf_count(agent, EBPF_BYTES_IN));
 	metrics_add(scrape, METRIC_TUNNEL_BYTES, "out",
 		    out + agent_ebpf_count(agent, EBPF_BYTES_OUT));
-	for (enum ebpf_counter i = 0; agent->options->ebpf && i <= EBPF_FULL; i++)
-		metrics_add(scrape, i < EBPF_FULL ? METRIC_EBPF_PACKETS : METRIC_EBPF_FALLBACKS,
-			    labels[i], agent_ebpf_count(agent, i));
+	for (enum ebpf_counter i = 0; agent->options->ebpf && i <= EBPF_LOCAL; i++)
+		metrics_add(scrape, METRIC_EBPF_PACKETS, labels[i], agent_ebpf_count(agent, i));
 }
 
 const char *agent_metrics_text(struct agent *agent, const struct scrape *of_core,

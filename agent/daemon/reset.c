@@ -45,9 +45,10 @@ static const char *const state_files[] = { "identity",         "node.log",   "le
 					   "ledger-backup",    "advertised", "services",
 					   "host-ip",          "flows",      ADMISSION_FILE,
 					   ADMISSION_NEXT_FILE };
+/* The last of these stays after a failure, for the next reset. */
 static const char *const run_files[] = {
-	"weft.sock", "kube.sock", WEFT_ETCD_SOCKET_NAME, "pods.log",
-	"wg.log",    "boot",      IDENTITY_FILE,         WEFT_FAST_SOCKET_NAME
+	"weft.sock", "kube.sock",   WEFT_ETCD_SOCKET_NAME, "pods.log",       "wg.log",
+	"boot",      IDENTITY_FILE, WEFT_FAST_SOCKET_NAME, WEFT_SYSCTLS_NAME
 };
 
 bool agent_reset_knows_file(const char *name)
@@ -333,11 +334,13 @@ static void remove_all(struct reset *reset)
 	const struct options *options = reset->options;
 
 	remove_network(reset);
+	if (!reset->failed) /* or eBPF may still forward connections that need these sysctls */
+		agent_ebpf_restore_sysctls(&reset->claim.run, reset->log);
 	remove_programs(reset, options->cni_bin_dir);
 	remove_programs(reset, options->cni_bin_also);
 	agent_names_remove(&reset->claim.run);
 	unlinkat(reset->claim.run.fd, WEFT_NAMES_DIR, AT_REMOVEDIR);
-	sweep_files(reset, &reset->claim.run, ARRAY_SIZE(run_files), run_files, "");
+	sweep_files(reset, &reset->claim.run, ARRAY_SIZE(run_files) - reset->failed, run_files, "");
 	sweep_files(reset, &reset->claim.state, ARRAY_SIZE(state_files), state_files, "");
 }
 

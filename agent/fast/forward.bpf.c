@@ -1,237 +1,257 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The tc filters of the fast path. Once the kernel has accepted a TCP or UDP flow between pods,
- * they forward ("carry") its packets directly (docs/internals/ebpf.md).
+ * The tc filters of the fast path. They remember what the kernel did with a TCP or UDP packet
+ * between pods, and forward ("carry") the next ones in the same way (docs/internals/ebpf.md).
  *
  *                   +------------------ carried -----------------+
  *                   |                                            v
  *   ingress: weft_from_* -- receipt --> routes, NAT, rules --> weft_to_*: egress
+ *                   ^                                            |
+ *                   +------------------- cache <-----------------+
  *
- * A packet that we leave to the kernel gets a receipt, which records how it looked at ingress. If
- * the packet reaches an egress filter, the firewall has accepted it, and the receipt reveals any
- * NAT. We can then treat the flow's later packets in the same way.
+ * A packet that we do not carry removes its entry from the cache. If the kernel forwards it, it
+ * writes a new one. The two directions of a flow have separate entries.
  */
-#include "fast/flow.bpf.h"
+#include "fast/cache.bpf.h"
+#include "fast/receipt.bpf.h"
 #include "fast/vxlan.bpf.h"
 
-enum {
-	/* A packet carries its receipt number through the kernel in skb->tc_index; 0 means none.
-	 * The number is shifted past the low four bits, which some qdiscs use to classify
-	 * packets. */
-	RECEIPT_SHIFT = 4,
-	/* Each CPU needs many receipts, because the kernel may run the ingress filter on a whole
-	 * batch of packets before it routes any of them. */
-	RECEIPTS_PER_CPU = 64,
-};
+/* How long an entry lasts. That is also how long a change that the agent does not report takes to
+ * reach a flow. UDP gets less, because kube-proxy moves a UDP flow to a new backend by deleting its
+ * conntrack entry. */
+enum { TCP_MS = 9900, UDP_MS = 990 };
+enum { FITS_ANY_ROUTE = 576 }; /* the lowest MTU that the agent gives to a route */
 
-/* ---- forwarding a packet, or watching the kernel forward it */
+/* ---- at ingress: carrying a packet */
 
-/* Forwards a packet on the fast path, rewriting its addresses and ports to `is`. The packet must
- * have an Ethernet header. Packets for a pod go through its host veth rather than straight into the
- * pod, so that other programs' qdiscs and filters there still apply. */
-GLOBAL int carry(struct __sk_buff *skb, struct packet *packet, const union ebpf_tuple *is)
+/*
+ * The kernel flags a packet that it has merged on arrival (GRO) as a tunnel packet, and no eBPF
+ * helper clears that flag. It does no harm in a socket, but a pod could not forward the packet.
+ *
+ * VXLAN's source port follows from the packet's hash, which TCP changes after a timeout in order to
+ * get around a dead link of a bundle.
+ */
+INLINE bool may_carry(const struct __sk_buff *skb, const struct packet *packet,
+		      const union fate *fate)
 {
-	if (!packet || !is)
+	return packet->size <= fate->size && packet->dscp == fate->dscp &&
+	       bpf_ktime_get_coarse_ns() < fate->until_ns &&
+	       !shared_doubts(packet->key.tuple.ips[0], fate->generation) &&
+	       !shared_doubts(fate->tuple.ips[1], fate->generation) &&
+	       (packet->at != VXLAN_LEN || !skb->gso_size || fate->ends_in_socket) &&
+	       (!fate->is_wrapped || packet->hash == fate->hash);
+}
+
+GLOBAL int carry(struct __sk_buff *skb, const struct packet *packet, const union fate *fate)
+{
+	if (!packet || !fate || (packet->at == VXLAN_LEN && !vxlan_unwrap(skb, packet)) ||
+	    (packet->at == 0 && bpf_skb_change_head(skb, ETH_HLEN, 0) != 0))
 		return TC_ACT_SHOT;
 
-	_Alignas(2) __u8 host_mac[] = { WEFT_HOST_MAC };
-	const struct ebpf_exit *pod = pod_of(is->ips[1]);
-	const struct ebpf_block *block = block_of(is->ips[1]);
-	int verdict;
+	const struct ether *ether = (const void *)&fate->head;
+	__u32 device = fate->device;
 
-	packet_set_ttl_and_ecn(skb, packet, packet->ttl - 1, packet->ecn);
-	if (!tuple_eq(&packet->tuple, is))
-		packet_translate(skb, packet, is);
-	if (pod->device) {
-		count(pod_of(packet->tuple.ips[0])->device ? EBPF_LOCAL : EBPF_IN, 1);
-		if (!packet_set_macs(skb, (const __be16 *)host_mac, pod->mac))
-			return TC_ACT_SHOT;
-		return bpf_redirect(pod->device, 0);
+	packet_set_ttl_and_ecn(skb, packet, packet->ttl - 1);
+	if (!same_words(packet->key.tuple.words, fate->tuple.words, WORDS(&fate->tuple)))
+		packet_translate(skb, &packet->key.tuple, &fate->tuple);
+	shared_count(fate->counter, 1);
+	if (fate->is_wrapped) {
+		int verdict = vxlan_send(skb, packet, &fate->head, device);
+
+		if (verdict != TO_KERNEL)
+			return verdict;
+		ether = (const void *)&fate->head + WEFT_TUNNEL_OVERHEAD;
+		device = shared.node.tunnel;
 	}
-	count(EBPF_OUT, 1);
-	if (block->native && !is->ipv6)
-		return send_to_underlay(block->native);
-	verdict = vxlan_send(skb, packet, block);
-	if (verdict != TO_KERNEL)
-		return verdict;
-	if (!packet_set_macs(skb, tables.node.mac, block->exit.mac))
+	if (!packet_set_macs(skb, ether))
 		return TC_ACT_SHOT;
-	return bpf_redirect(block->exit.device, 0);
+	if (shared.skippable[device % EBPF_VETHS] == device)
+		return bpf_redirect_peer(device, 0);
+	return bpf_redirect(device, 0);
 }
 
-/* Records a packet in a receipt and leaves it to the kernel. `at` is the offset of the IP header,
- * here and below. */
-GLOBAL int issue_receipt(struct __sk_buff *skb, __u32 at, const struct packet *packet,
-			 const struct found *found)
+/* Conntrack must see each SYN, FIN and RST. Since they remove the entry, it also sees the ACKs that
+ * end a handshake and a connection. */
+GLOBAL int arrive(struct __sk_buff *skb, struct packet *packet, bool is_from_pod)
 {
-	if (!packet || !found)
+	if (!packet || skb->pkt_type != PACKET_HOST || skb->vlan_present ||
+	    !shared_in_range(&packet->key.tuple, 0))
 		return TO_KERNEL;
+	packet->key.device = skb->ifindex;
+	packet->hash = skb->hash;
 
-	__u32 number = bpf_get_smp_processor_id() * RECEIPTS_PER_CPU + 1 +
-		       count(EBPF_RECEIPTS_ISSUED, 1) % (RECEIPTS_PER_CPU - 1);
-	struct ebpf_receipt *receipt = &tables.receipts[number % EBPF_RECEIPTS];
-	bool is_admitted = flow_is_admitted(found, skb->ifindex, now_s());
-	__u32 seq = packet->seq, ack = packet->ack;
+	struct cache_place place = cache_find(&packet->key);
+	union fate fate;
 
-	if (flow_hide_carried_bytes(found, packet, &seq, &ack))
-		packet_remove_sack(skb, at, packet);
-	flow_enters_kernel(found, packet, is_admitted);
-	receipt->tuple = packet->tuple;
-	receipt->device = skb->ifindex;
-	receipt->generation = tables.generation;
-	receipt->seq = packet->seq;
-	receipt->ack = packet->ack;
-	receipt->shown_seq = seq;
-	receipt->shown_ack = ack;
-	receipt->was_admitted = is_admitted && !(packet->flags & SYN);
-	packet_set_numbers(skb, at, packet, seq, ack);
-	skb->tc_index = number % EBPF_RECEIPTS << RECEIPT_SHIFT;
-	return TO_KERNEL;
+	if (packet->flags == ACK && packet->ttl > 1 && cache_read(&place, &packet->key, &fate) &&
+	    may_carry(skb, packet, &fate))
+		return carry(skb, packet, &fate);
+	cache_forget(&place);
+	return receipt_issue(skb, packet, is_from_pod);
 }
 
-/* Compares a packet that the kernel has forwarded with the receipt that it got at ingress. The
- * receipt must be validated first, because other filters also write tc_index, and the receipt may
- * have been reused while the packet was queued. */
-INLINE int redeem_receipt(struct __sk_buff *skb, __u32 at)
-{
-	struct ebpf_receipt receipt =
-		tables.receipts[(skb->tc_index >> RECEIPT_SHIFT) % EBPF_RECEIPTS];
-	struct packet packet = { 0 };
+/* ---- at egress: learning from a packet that the kernel has forwarded */
 
-	skb->tc_index = 0;
-	if (!receipt.device || receipt.device != skb->ingress_ifindex ||
-	    !packet_read(skb, at, skb->protocol, &packet) || packet.seq != receipt.shown_seq ||
-	    packet.tuple.protocol != receipt.tuple.protocol ||
-	    packet.tuple.ipv6 != receipt.tuple.ipv6)
+/* Returns true if carry() would have done the same to the packet as the kernel, and if the packet
+ * can speak for those that follow. A mark may steer a packet in ways that we cannot repeat, and
+ * Weft's own rules mark the packets that conntrack has rejected, or must see all of. */
+INLINE bool is_example(const struct __sk_buff *skb, const struct packet *was,
+		       const struct packet *is)
+{
+	return (is->flags == ACK || is->flags == (SYN | ACK)) && !skb->mark &&
+	       is->ttl == was->ttl - 1 && is->dscp == was->dscp && is->size == was->size &&
+	       is->key.tuple.protocol == was->key.tuple.protocol &&
+	       is->key.tuple.ipv6 == was->key.tuple.ipv6 && shared_in_range(&is->key.tuple, 1);
+}
+
+/* The opposite direction tells whether a socket of the pod receives the flow. */
+INLINE bool ends_in_socket(const struct __sk_buff *skb, const struct packet *packet)
+{
+	union key back = { .device = skb->ifindex };
+	const struct cache_entry *entry;
+	struct cache_place place;
+
+	tuple_reverse(&packet->key.tuple, &back.tuple);
+	place = cache_find(&back);
+	entry = cache_peek(&place);
+	return entry && entry->fate.began_in_socket;
+}
+
+INLINE int learn(struct __sk_buff *skb, struct receipt *receipt, const struct packet *packet,
+		 bool is_for_pod)
+{
+	union fate fate = { 0 };
+
+	receipt->skb = NULL;
+	if (!is_example(skb, &receipt->packet, packet)) {
+		/* An older packet of the same batch may have written an entry meanwhile. */
+		struct cache_place place = cache_find(&receipt->packet.key);
+
+		cache_forget(&place);
 		return TO_KERNEL;
-	/* issue_receipt() may have lowered the TCP sequence and ACK numbers, to hide bytes that
-	 * bypassed conntrack. Restore the real ones. For the ACK we add back the difference,
-	 * because copying the original would undo any adjustment that a NAT helper has made. */
-	packet_set_numbers(skb, at, &packet, receipt.seq,
-			   packet.ack + (receipt.ack - receipt.shown_ack));
-	if (!flow_leaves_kernel(&receipt, &packet, skb->ifindex))
-		return TC_ACT_SHOT;
-	if (at > 0 && receipt.was_admitted && skb->ifindex == tables.node.tunnel &&
-	    is_in_range(&packet.tuple, 1))
-		return vxlan_send(skb, &packet, block_of(packet.tuple.ips[1]));
+	}
+	fate.tuple = packet->key.tuple;
+	fate.until_ns = bpf_ktime_get_coarse_ns() +
+			(fate.tuple.protocol == IPPROTO_TCP ? TCP_MS : UDP_MS) * 1000000ull;
+	fate.generation = receipt->generation;
+	fate.device = skb->ifindex;
+	fate.size = packet->size > FITS_ANY_ROUTE ? packet->size : FITS_ANY_ROUTE;
+	fate.hash = receipt->packet.hash;
+	fate.dscp = packet->dscp;
+	fate.counter = !is_for_pod ? EBPF_OUT : receipt->is_from_pod ? EBPF_LOCAL : EBPF_IN;
+	fate.is_wrapped = packet->at == VXLAN_LEN;
+	fate.began_in_socket = receipt->began_in_socket;
+	fate.ends_in_socket = is_for_pod && receipt->packet.at == VXLAN_LEN &&
+			      ends_in_socket(skb, packet);
+	if (packet_copy_head(skb, packet, &fate.head))
+		cache_write(&receipt->packet.key, &fate);
 	return TO_KERNEL;
 }
 
 /* ---- the entry points of the tc filters */
 
-INLINE bool is_for_host(const struct __sk_buff *skb)
+/* While we may wrap, the filters on the underlay look after the tunnel's packets, and receipts must
+ * pass the VXLAN device untouched. */
+INLINE bool is_left_to_underlay(const struct __sk_buff *skb)
 {
-	return skb->pkt_type == PACKET_HOST && !skb->vlan_present;
+	return skb->ifindex == shared.node.tunnel && shared.node.may_wrap;
 }
 
-INLINE int receive(struct __sk_buff *skb, __u32 at)
+INLINE int arrive_plain(struct __sk_buff *skb, __u32 at, __u64 sender, bool is_from_pod)
 {
-	struct packet packet = { 0 };
-	union ebpf_tuple is = { 0 };
-	struct found found = { 0 };
+	struct packet packet = { .key.sender = sender };
 
 	skb->tc_index = 0;
-	if (!is_for_host(skb) || !packet_read(skb, at, skb->protocol, &packet))
+	return packet_read(skb, at, skb->protocol, &packet) ? arrive(skb, &packet, is_from_pod)
+							    : TO_KERNEL;
+}
+
+INLINE int leave_plain(struct __sk_buff *skb, __u32 at, bool is_for_pod)
+{
+	struct receipt *receipt = receipt_of(skb);
+	struct packet packet = { 0 };
+
+	skb->tc_index = 0;
+	if (!receipt_has_come_by(receipt, skb) || !packet_read(skb, at, skb->protocol, &packet))
 		return TO_KERNEL;
-	if (!flow_table_find(&packet.tuple, &found) ||
-	    !flow_claim(&found, &packet, skb->ifindex, &is))
-		return issue_receipt(skb, at, &packet, &found);
-	if (at == 0 && bpf_skb_change_head(skb, ETH_HLEN, 0) != 0)
-		return TC_ACT_SHOT;
-	return carry(skb, &packet, &is);
+	return learn(skb, receipt, &packet, is_for_pod);
 }
 
 /* The ingress filter for host veths and the tunnel. */
 SEC("tc") int weft_from_link(struct __sk_buff *skb)
 {
-	return receive(skb, ETH_HLEN);
+	if (is_left_to_underlay(skb))
+		return TO_KERNEL;
+	return arrive_plain(skb, ETH_HLEN, 0, skb->ifindex != shared.node.tunnel);
 }
 
 SEC("tc") int weft_from_wireguard(struct __sk_buff *skb)
 {
-	return receive(skb, 0);
+	return arrive_plain(skb, 0, 0, false);
 }
 
-/* The agent tests these programs by sending a TCP packet that another node reflects
- * (daemon/ebpf_check.c). Returns true for the reflected packet. */
-INLINE bool is_test(const union ebpf_tuple *tuple)
-{
-	return tables.test_port && tuple->ports[1] == tables.test_port &&
-	       tuple->protocol == IPPROTO_TCP && is_in_range(tuple, 0);
-}
-
-/* Handles a packet for this node's underlay address, which may be VXLAN. If the kernel's rules have
- * already accepted the inner flow, we strip the outer headers ourselves. The inner packet then
- * takes the fast path or, if conntrack must see it, enters the kernel as though the VXLAN device
- * had received it. */
-INLINE int receive_vxlan(struct __sk_buff *skb)
-{
-	struct packet packet = { 0 };
-	union ebpf_tuple is = { 0 };
-	struct found found = { 0 };
-	bool is_local;
-	__u8 ecn;
-
-	if (!vxlan_read(skb, &packet, &ecn))
-		return TO_KERNEL;
-	is_local = flow_table_find(&packet.tuple, &found) &&
-		   pod_of(way_back(&found)->tuple.ips[0])->device;
-	/* Leave packets merged by GRO to the VXLAN device: no BPF helper clears their tunnel
-	 * offload flags, so a pod could not forward them. The flow's small packets must then take
-	 * the same path, or they would overtake the large ones. */
-	if (is_local && skb->gso_size)
-		way_of(&found)->is_bulky = true;
-	if (skb->gso_size || (is_local && way_of(&found)->is_bulky))
-		return TO_KERNEL;
-	if (is_local && flow_claim(&found, &packet, tables.node.tunnel, &is))
-		return vxlan_unwrap(skb, &packet, ecn) ? carry(skb, &packet, &is) : TC_ACT_SHOT;
-	if (!(is_local && !(packet.flags & SYN) &&
-	      flow_is_admitted(&found, tables.node.tunnel, now_s())) &&
-	    !is_test(&packet.tuple))
-		return TO_KERNEL;
-	if (!vxlan_unwrap(skb, &packet, ecn) ||
-	    !packet_set_macs(skb, block_of(packet.tuple.ips[0])->exit.mac, tables.node.mac))
-		return TC_ACT_SHOT;
-	return bpf_redirect(tables.node.tunnel, BPF_F_INGRESS);
-}
-
+/* On a native route, the kernel's rules tell the sending node by its MAC address. */
 SEC("tc") int weft_from_underlay(struct __sk_buff *skb)
 {
-	const struct ebpf_block *block;
+	const struct vxlan *outer = vxlan_of(skb);
+	struct packet packet = { 0 };
 	const struct ether *ether;
-	const struct iphdr *ip;
 
-	if (skb->protocol != bpf_htons(ETH_P_IP) || !is_for_host(skb) ||
-	    !(ether = packet_pull(skb, 0, ETH_HLEN + sizeof(*ip))))
+	skb->tc_index = 0;
+	if (outer)
+		return vxlan_read(skb, outer, &packet) ? arrive(skb, &packet, false) : TO_KERNEL;
+	if (!shared.node.has_native || !(ether = packet_bytes(skb, 0, ETH_HLEN)))
 		return TO_KERNEL;
-	ip = (const void *)(ether + 1);
-	if (ip->daddr == tables.node.local_ip)
-		return receive_vxlan(skb);
-	block = block_of(ip->saddr);
-	if (block->has_nic && same_48_bits(ether->from, block->nic))
-		return receive(skb, ETH_HLEN);
-	return TO_KERNEL;
+	packet.key.sender = (__u64)ether->from[0] << 32 | (__u64)ether->from[1] << 16 |
+			    ether->from[2];
+	packet.key.is_native = true;
+	return packet_read(skb, ETH_HLEN, skb->protocol, &packet) ? arrive(skb, &packet, false)
+								  : TO_KERNEL;
 }
 
-/* The egress filter for host veths, the tunnel, and an underlay with native routes. */
+/* The egress filter for host veths and the tunnel. */
 SEC("tc") int weft_to_link(struct __sk_buff *skb)
 {
-	if (skb->tc_index)
-		return redeem_receipt(skb, ETH_HLEN);
-	if (skb->priority != EBPF_TEST_PRIORITY || skb->ifindex != tables.node.tunnel)
-		return TO_KERNEL;
-
 	struct packet test = { 0 };
 
-	if (!packet_read(skb, ETH_HLEN, skb->protocol, &test))
+	if (!is_left_to_underlay(skb))
+		return skb->tc_index
+			       ? leave_plain(skb, ETH_HLEN, skb->ifindex != shared.node.tunnel)
+			       : TO_KERNEL;
+	/* The VXLAN device erases where the packet came from, so check its receipt now. */
+	if (skb->tc_index && !receipt_has_come_by(receipt_of(skb), skb))
+		skb->tc_index = 0;
+	if (skb->priority != EBPF_TEST_PRIORITY || !shared.test_device ||
+	    !packet_read(skb, ETH_HLEN, skb->protocol, &test))
 		return TO_KERNEL;
-	tables.test_port = test.tuple.ports[0];
-	return vxlan_send(skb, &test, block_of(test.tuple.ips[1]));
+	return vxlan_send(skb, &test, &shared.test_head, shared.test_device);
 }
 
 SEC("tc") int weft_to_wireguard(struct __sk_buff *skb)
 {
-	return skb->tc_index ? redeem_receipt(skb, 0) : TO_KERNEL;
+	return skb->tc_index ? leave_plain(skb, 0, false) : TO_KERNEL;
+}
+
+SEC("tc") int weft_to_underlay(struct __sk_buff *skb)
+{
+	struct packet packet = { 0 };
+	const struct vxlan *outer;
+	struct receipt *receipt;
+
+	if (!skb->tc_index && skb->priority != EBPF_WATCH_PRIORITY)
+		return TO_KERNEL;
+	if (skb->ingress_ifindex)
+		return leave_plain(skb, ETH_HLEN, false);
+	receipt = skb->tc_index ? receipt_of(skb) : NULL;
+	skb->tc_index = 0;
+	if (!(outer = vxlan_of(skb)) || !packet_read(skb, VXLAN_LEN, outer->ether.type, &packet))
+		return TO_KERNEL;
+	if (receipt)
+		return learn(skb, receipt, &packet, false);
+	if (skb->priority == EBPF_WATCH_PRIORITY &&
+	    packet_copy_head(skb, &packet, &shared.test_head))
+		shared.test_device = skb->ifindex;
+	return TO_KERNEL;
 }
 
 /* The programs call no GPL-only helpers, so the kernel accepts this licence. */

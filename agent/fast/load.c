@@ -15,7 +15,7 @@
 static const char *const programs[EBPF_FDS] = {
 	[EBPF_FROM_LINK] = "weft_from_link",         [EBPF_FROM_WIREGUARD] = "weft_from_wireguard",
 	[EBPF_FROM_UNDERLAY] = "weft_from_underlay", [EBPF_TO_LINK] = "weft_to_link",
-	[EBPF_TO_WIREGUARD] = "weft_to_wireguard",
+	[EBPF_TO_WIREGUARD] = "weft_to_wireguard",   [EBPF_TO_UNDERLAY] = "weft_to_underlay",
 };
 
 static bool has_capability(unsigned number)
@@ -43,9 +43,7 @@ static int check_capabilities(struct err *err)
 			  lacking + strlen(", "));
 }
 
-/* Kernels before 6.1 could load the programs, but their conntrack treats TCP packets that arrive
- * late as invalid. The fast path relies on a more tolerant conntrack when it hands a flow back to
- * the kernel (docs/internals/ebpf.md). */
+/* Older kernels might load the programs, but we have not tested them (docs/internals/ebpf.md). */
 static bool is_kernel_recent(void)
 {
 	struct utsname system;
@@ -57,10 +55,7 @@ static bool is_kernel_recent(void)
  * to save memory. Freeing it closes the original descriptors. */
 static int keep_descriptors(struct bpf_object *object, int ret[static EBPF_FDS], struct err *err)
 {
-	int fds[EBPF_FDS] = {
-		[EBPF_TABLES] = bpf_object__find_map_fd_by_name(object, ".bss"),
-		[EBPF_REQUESTS] = bpf_object__find_map_fd_by_name(object, "requests"),
-	};
+	int fds[EBPF_FDS] = { [EBPF_SHARED] = bpf_object__find_map_fd_by_name(object, ".bss") };
 	int n = 0, result = 0;
 
 	for (int i = EBPF_FROM_LINK; i < EBPF_FDS; i++)

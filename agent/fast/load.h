@@ -14,7 +14,7 @@
 extern const unsigned char load_object[];
 extern const size_t load_object_size;
 
-/* Loads the programs and returns their descriptors and those of their maps, which stay open until
- * the process exits. Returns -EPERM if the process is not allowed to load programs. With `verbose`,
- * libbpf prints its warnings, including the verifier's log. */
+/* Loads the programs and returns their descriptors and that of the memory that they share, which
+ * stay open until the process exits. Returns -EPERM if the process is not allowed to load programs.
+ * With `verbose`, libbpf prints its warnings, including the verifier's log. */
 int load_programs(int ret_fds[static EBPF_FDS], bool verbose, struct err *err);

@@ -22,6 +22,7 @@
 #include "log/log.h"
 #include "weft/fds.h"
 #include "weft/paths.h"
+#include "weft/sysctl.h"
 #include "weft/version.h"
 
 enum { EXIT_USAGE = 2, RETRY_MS = 500, WATCH_MS = 1000, SHORTAGE_MS = 30000 };
@@ -59,7 +60,8 @@ static void print_help(void)
 
 	puts("weft-fast runs beside weftd, and loads eBPF programs for it. They forward the\n"
 	     "packets of flows between pods that the host's rules have let through. It\n"
-	     "needs CAP_BPF, CAP_PERFMON and CAP_NET_ADMIN. Pods also work without it.\n"
+	     "needs CAP_BPF, CAP_PERFMON and CAP_NET_ADMIN, and must be able to write to\n"
+	     "/proc/sys/net/netfilter. Pods also work without it.\n"
 	     "\n"
 	     "Each flag can also be set by an environment variable, but the flag takes\n"
 	     "precedence. Defaults are in parentheses.\n");
@@ -102,25 +104,53 @@ static bool has_ipsec(int xfrm)
 	       message.policies.incnt + message.policies.outcnt > 0;
 }
 
+/* The sysctls are missing until the agent's rules have loaded conntrack's module. */
+static int raise_sysctls(struct err *err)
+{
+	for (size_t i = 0; i < EBPF_SYSCTLS; i++) {
+		const struct ebpf_sysctl *wanted = &ebpf_sysctls[i];
+		uint32_t value = 0;
+		int result = sysctl_read(wanted->name, &value);
+
+		if (result == 0 && value < wanted->value)
+			result = sysctl_write(wanted->name, wanted->value);
+		if (result < 0)
+			return err_refuse(err, EBPF_NO_SYSCTLS, "cannot set net.netfilter.%s: %s",
+					  wanted->name, strerror(-result));
+	}
+	return 0;
+}
+
+/* Returns 0 if the host is fit for the programs. Called each second, so it also puts back a sysctl
+ * that somebody has lowered, which would stall the connections that the programs have forwarded. */
+static int prepare_host(int xfrm, struct err *err)
+{
+	if (has_ipsec(xfrm))
+		return err_refuse(err, EBPF_IPSEC, "this host has IPsec policies");
+	return raise_sysctls(err);
+}
+
 static void serve_agent(const struct options *options, int xfrm, int *fds, struct log *log)
 {
-	int agent = wait_for_agent(options, log);
+	int agent = wait_for_agent(options, log), result = 0;
 	struct ebpf_offer offer = { EBPF_VERSION };
 	struct pollfd hangup = { agent, POLLIN };
-	bool ipsec = has_ipsec(xfrm);
 	struct err err = { 0 };
 
-	if (fds[0] < 0 && load_programs(fds, options->log_level == LOG_DEBUG, &err) < 0)
+	if (fds[0] >= 0 || load_programs(fds, options->log_level == LOG_DEBUG, &err) == 0)
+		result = prepare_host(xfrm, &err);
+	if (err.code)
 		log_line(log, LOG_INFO, "%s -> pods work without eBPF", err.text);
-	else if (!ipsec)
+	else
 		log_line(log, LOG_INFO, "the eBPF programs are loaded -> passed to the agent");
-	offer.error = ipsec ? EBPF_IPSEC : (__u32)err.code;
+	offer.error = (__u32)err.code;
 	if (fds_send(agent, &offer, sizeof(offer), fds, offer.error ? 0 : EBPF_FDS) < 0)
 		shutdown(agent, SHUT_RDWR);
 	if (err.code == ENOMEM || err.code == ENFILE || err.code == EAGAIN)
 		poll(&hangup, 1, SHORTAGE_MS);
 	else
-		while (poll(&hangup, 1, WATCH_MS) <= 0 && ipsec == has_ipsec(xfrm))
+		while (poll(&hangup, 1, WATCH_MS) <= 0 &&
+		       (fds[0] < 0 || result == prepare_host(xfrm, &(struct err){ 0 })))
 			continue;
 	close(agent);
 	poll(NULL, 0, RETRY_MS);

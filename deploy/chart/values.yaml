@@ -90,9 +90,9 @@ resources:
   kube:
     requests: {cpu: 10m, memory: 16Mi}
     limits: {memory: 256Mi}
-  # The eBPF programs use 4 MiB of kernel memory, which is charged to this container.
+  # The eBPF programs use 7 MiB of kernel memory, which is charged to this container.
   fast:
-    requests: {cpu: 1m, memory: 12Mi}
+    requests: {cpu: 1m, memory: 16Mi}
     limits: {memory: 256Mi}
 
 # Adds the Namespace object, with its Pod Security labels. Use this with `helm template` or Argo CD.

@@ -154,6 +154,7 @@ spec:
         - {name: run, mountPath: /host/run}
         - {name: cni-conf, mountPath: /host/conf}
         - {name: cni-bin, mountPath: /host/bin}
+        - {name: netfilter, mountPath: /run/weft-netfilter}
       containers:
       - name: done
         image: localhost/weft:0.2.0
@@ -172,6 +173,9 @@ spec:
         volumeMounts:
         - {name: lib, mountPath: /host/lib, readOnly: true}
       volumes:
+      # To restore the sysctls that weft-fast has raised.
+      - name: netfilter
+        hostPath: {path: /proc/sys/net/netfilter}
       - name: lib
         hostPath: {path: /var/lib, type: Directory}
       - name: run

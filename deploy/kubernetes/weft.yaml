@@ -527,11 +527,15 @@ spec:
             memory: 256Mi
           requests:
             cpu: 1m
-            memory: 12Mi
+            memory: 16Mi
         terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - {name: run, mountPath: /run/weft, readOnly: true}
+        - {name: netfilter, mountPath: /run/weft-netfilter}
       volumes:
+      # For weft-fast only, which makes conntrack tolerate the packets that bypass it.
+      - name: netfilter
+        hostPath: {path: /proc/sys/net/netfilter}
       # The agent's socket and the pods' records, in memory until the node reboots.
       - name: run
         hostPath: {path: /run/weft, type: DirectoryOrCreate}

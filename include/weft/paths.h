@@ -26,6 +26,11 @@
 /* The socket for weft-fast, the eBPF loader (0600). It exists only with --fast-path=auto. */
 #define WEFT_FAST_SOCKET_NAME "fast.sock"
 #define WEFT_FAST_SOCKET_PATH "/run/weft/" WEFT_FAST_SOCKET_NAME
+/* In the same directory: the values that conntrack's sysctls had before weft-fast raised them. */
+#define WEFT_SYSCTLS_NAME "sysctls"
+/* A container's /proc/sys is read-only, and runtimes allow no mounts below it. The containers that
+ * need /proc/sys/net/netfilter therefore get it here. */
+#define WEFT_NETFILTER_MOUNT "/run/weft-netfilter"
 
 /* The socket through which weft-etcd receives the agent's requests for etcd. It exists only with
  * --store. */

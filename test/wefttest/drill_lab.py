@@ -92,7 +92,7 @@ class Lab(Cluster):
 
     def shell(self, node, script):
         """Root's shell, which may write /proc/sys and a copy of /etc/sysctl.d."""
-        root = doctors.Behind(node, "umount /proc/sys; mount -t tmpfs etc /etc/sysctl.d")
+        root = doctors.Behind(node, "umount -R /proc/sys; mount -t tmpfs etc /etc/sysctl.d")
         return root.run("sh", "-ec", script)
 
     def change_host(self, script, undo=""):

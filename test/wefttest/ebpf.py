@@ -23,6 +23,9 @@ ECT0, CE = 2, 3
 ETH_P_ALL = 3
 FLAGS = ("--families", "v4,v6")
 SERVICE, SERVICE6 = "10.96.0.7", "2001:db8:100::7"
+# What weft-fast changes: the kernel's default, and its own value.
+SYSCTLS = {"net/netfilter/nf_conntrack_tcp_be_liberal": (0, 1),
+           "net/netfilter/nf_conntrack_tcp_timeout_max_retrans": (300, 5 * 86400)}
 # As kube-proxy's, and a counter of the pods' packets that take the kernel's path.
 PROXY = """table inet proxy {
     counter invalid {}
@@ -75,7 +78,7 @@ def on_tunnel(node, unit="packets"):
 
 
 def metric(node, name):
-    """Its values: in, out and local; or full."""
+    """Its values: in, out and local."""
     with inside(node):
         sock = socket.create_connection(("127.0.0.1", 6786), WAIT_S)
     with sock, sock.makefile(encoding="utf-8") as answer:
@@ -97,11 +100,11 @@ def wait_carried(nodes, traffic, what):
     wait_until(all_rise, WAIT_S, f"eBPF {what}")
 
 
-def wait_open(client, *servers, nodes=None):
-    """Until the programs carry flows between these pods, on both nodes or on `nodes`."""
+def wait_open(client, *servers):
+    """Until the programs carry flows between these pods, on both nodes."""
     def totals():
         return [sum(metric(node, "weft_ebpf_packets_total"))
-                for node in nodes or (client.node, server.node)]
+                for node in (client.node, server.node)]
 
     def is_carried():
         before = totals()
@@ -246,7 +249,13 @@ def check_headers(client, far):
 
 
 def check_numbers(client, far):
-    """Flows that each count their outer packets would meet, and their fragments be mixed."""
+    """Flows that each count their outer packets would meet, and their fragments be mixed. The
+    VXLAN device does count, so wait until the packets bypass it."""
+    def is_wrapping():
+        before = on_tunnel(client.node)
+        wait_open(client, far)
+        return on_tunnel(client.node) - before < 50
+    wait_until(is_wrapping, WAIT_S, "eBPF adding the tunnel's headers")
     with tap(far.node) as wire, Pair(client, far) as pair, one_processor():
         wire.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, 16 << 20)
         wait_carried(pair.nodes, lambda: pair.echo(50, b"numbered"), "of numbered packets")

@@ -8,9 +8,11 @@ import re
 import select
 import socket
 import struct
+import time
 import types
 
 from wefttest import NotYet, ebpf, step, traffic, wait_until
+from wefttest.agent import stopped
 from wefttest.ebpf import SERVICE, SERVICE6, WAIT_S, wait_open
 from wefttest.loader import programs
 from wefttest.pod import CONFIG
@@ -90,16 +92,19 @@ def only_tcp(some):
 
 def carriable(client, near, far):
     """One flow of each kind that eBPF carries on both nodes."""
-    return dials(client, near, far) + only_tcp(services(client, far))
+    return dials(client, near, far) + services(client, far)
 
 
 def wait_bypassing(nodes, *flows):
-    """Until the kernels see no packet of these flows."""
+    """Until eBPF carries both directions of each flow. An entry may expire at any time, so the
+    kernels may see some packets, but fewer than one direction of one flow sends."""
     def bypassing():
         before = counted(nodes, "slow")
-        echo(*flows * 6)
-        now = counted(nodes, "slow")
-        return now == before or NotYet(f"the rules have seen {before} packets, and then {now}")
+        for flow in flows:
+            echo(*[flow] * rounds)
+        seen = [now - was for now, was in zip(counted(nodes, "slow"), before)]
+        return max(seen) < rounds or NotYet(f"the rules have seen {seen} packets")
+    rounds = 4 * len(flows) + 8
     wait_until(bypassing, 2 * WAIT_S, "eBPF carrying the flows")
 
 
@@ -121,15 +126,19 @@ def flood(client, server, n_flows, n_packets):
 
 
 def check_switching_on(nodes, loaders, client, near, far):
+    """Conntrack follows the numbers of an older TCP connection, and must see all of it."""
     old = [connect(dial) for dial in carriable(client, near, far)]
     with never(nodes, "invalid", "after switching on"):
         for loader in loaders:
             loader.start()
         for loader in loaders:
             loader.wait_attached()
-        wait_bypassing(nodes, *old)
+        wait_bypassing(nodes, *old[1::2])
+        before = counted(nodes, "slow")[0]
+        echo(*old[::2] * 10)
+        assert counted(nodes, "slow")[0] - before >= 20 * len(old[::2])
         close(*old)
-    step("flows that are older than the programs are carried, also translated ones")
+    step("flows of UDP that are older than the programs are carried, also translated ones")
 
 
 def check_short_connections(nodes, client, near, far, what):
@@ -150,11 +159,10 @@ def check_short_connections(nodes, client, near, far, what):
 
 
 def check_closing(nodes, client, far):
-    """The sizes lie on both sides of what a young connection may send."""
     wanted = {}
     with never(nodes, "invalid", "of closing connections"):
         for end, state in ((close, ("TIME_WAIT", 120)), (abort, ("CLOSE", 10))):
-            for rounds in (1, 34, 200):
+            for rounds in (1, 200):
                 for dial in only_tcp(dials(client, far) + services(client, far)):
                     flow = connect(dial)
                     echo(*[flow] * rounds, size=1000)
@@ -166,6 +174,33 @@ def check_closing(nodes, client, far):
                 assert state == wanted[number][0] and timeout <= wanted[number][1], (
                     f"port {number} is {state} for {timeout} s on {node.name}")
     step("closed connections leave the same entries as without eBPF")
+
+
+def check_late_acknowledgement(nodes, client, far):
+    """Between its FIN and its last ACK, the server acknowledges more data."""
+    asker, server = flow = connect(dial := services(client, far)[0])
+    echo(flow)
+    server.shutdown(socket.SHUT_WR)
+    assert asker.recv(1) == b""
+    server.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
+    asker.sendall(b"late")
+    assert server.recv(8) == b"late"
+    close(flow)
+    wait_until(lambda: all("TIME_WAIT" in entries(node).get(dial.port, ()) for node in nodes), 10,
+               "conntrack seeing the last ACK")
+
+
+def check_dscp(client, far):
+    """A rule about the DSCP also applies to a flow that has begun with another one."""
+    client.node.nft("table ip qos { chain c { type filter hook forward priority 0; "
+                    "ip dscp ef drop; }; }")
+    with ebpf.Pair(client, far) as pair, ebpf.one_processor():
+        def send_urgent():
+            pair.client.setsockopt(socket.IPPROTO_IP, socket.IP_TOS, 0xb8)
+            pair.client.send(b"urgent")
+            pair.client.setsockopt(socket.IPPROTO_IP, socket.IP_TOS, 0)
+        pair.assert_stops(send_urgent, "a forbidden DSCP")
+    client.node.nft("delete table ip qos")
 
 
 def check_masquerade(nodes, client, far):
@@ -251,20 +286,93 @@ def check_forged_reset(nodes, client, far):
     abort(flow)
 
 
-def check_return_with_sack(nodes, client, far):
-    """The client has lost the first of two segments, and says so in its FIN."""
-    client.nft("table inet loss { chain c { type filter hook input priority 0; "
-               "meta length > 700 drop; }; }")
-    with never(nodes, "invalid", "with a SACK"):
-        flows = [connect(dial) for dial in only_tcp(services(client, far))]
-        for asker, server in flows:
-            server.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            for size in (1000, 500):
-                server.send(bytes(size))
-            asker.shutdown(socket.SHUT_WR)
-            assert server.recv(1) == b""
-    client.nft("delete table inet loss")
-    abort(*flows)
+def check_invalid_example(nodes, client, far):
+    """A packet that conntrack rejects passes without NAT. Those that follow must not."""
+    for node in nodes:
+        node.nft("insert rule inet proxy forward ct state invalid accept")
+    client.nft("table ip sink { chain c { type filter hook input priority 0; "
+               f"ip saddr {far.address} drop; }}; }}")
+    asker, server = flow = connect(services(client, far)[1])
+    with ebpf.one_processor(), traffic.new_socket(far, False, socket.SOCK_RAW,
+                                                  socket.IPPROTO_RAW) as raw:
+        ports = server.getsockname()[1], asker.getsockname()[1]
+        raw.sendto(traffic.udp_packet(far.address, client.address, ports) + b"padding!",
+                   (client.address, 0))
+        echo(flow)
+    close(flow)
+    client.nft("delete table ip sink")
+    for node in nodes:
+        node.nft("flush chain inet proxy forward\n" + ebpf.PROXY)
+
+
+def check_held_packets(client, near, far):
+    """A pod that does not answer ARP makes the kernel hold its packets, while their receipts go to
+    another flow. The pod must not receive that flow when it lets them go."""
+    node, thief = far.node, far.node.pod("thief").attach()
+    wait_open(client, thief)
+    with ebpf.Pair(client, far) as victim, ebpf.Pair(near, thief) as bait, ebpf.one_processor():
+        thief.ip("link set eth0 arp off")
+        with stopped(node.agent):  # It would put the neighbour back.
+            node.ip(f"neigh del {thief.address} dev {thief.host_end}")
+            for _ in range(50):
+                bait.client.send(b"genuine")
+            node.nft(f"table ip hold {{ chain c {{ type filter hook forward priority 0; "
+                     f"ip daddr {far.address} drop; }}; }}")
+            for _ in range(500):
+                victim.client.send(b"genuine")
+            node.nft("delete table ip hold")
+            thief.ip("link set eth0 arp on")
+            assert bait.server.recv(64) == b"genuine"
+            victim.client.send(b"secret")
+            assert b"secret" not in list(ebpf.drain(bait.server))
+            assert victim.server.recv(64) == b"secret"
+    thief.remove()
+
+
+def check_marks(nodes, client, far):
+    """A mark may select a route or a queue, and a helper reads each packet."""
+    for index, (what, objects) in enumerate((
+            ("meta mark set 7", ""),
+            ('ct helper set "ftp"', 'ct helper ftp { type "ftp" protocol tcp; };'))):
+        dial = dials(client, far)[0]
+        if client.node.run("nft", "-f", "-", check=False, stdin=f"""table inet own {{ {objects}
+                chain c {{ type filter hook prerouting priority 0
+                           ip saddr {client.address} tcp dport {dial.port} {what}; }}; }}"""
+                           ).returncode:
+            assert index > 0, "only helpers are optional"
+            continue
+        flow, before = connect(dial), counted(nodes, "slow")[0]
+        echo(*[flow] * 50)
+        assert counted(nodes, "slow")[0] - before >= 50, f"eBPF bypasses {what}"
+        close(flow)
+        client.node.nft("delete table inet own")
+
+
+def check_new_backend(client, near, far):
+    """kube-proxy moves a flow of UDP by deleting its conntrack entry, which nobody announces."""
+    node, dial = client.node, services(client, far)[1]
+    node.nft("""table ip kube-proxy { map backends { type ipv4_addr : ipv4_addr; }
+        chain c { type nat hook prerouting priority -110; dnat to ip daddr map @backends; }; }""")
+    flow = connect(dial)
+    wait_bypassing([node], flow)
+    with traffic.listen(near, False, "udp", dial.port) as new:
+        node.nft(f"add element ip kube-proxy backends {{ {SERVICE} : {near.address} }}")
+        node.run("conntrack", "-D", "-p", "udp", "--dport", dial.port)
+        assert_in_time(1, lambda: flow[0].send(b"?") and select.select([new], [], [], 0.05)[0] or
+                       not list(ebpf.drain(flow[1])), "the new backend")
+        traffic.wait_datagram(flow[0], (SERVICE, dial.port), new)
+    node.nft("delete table ip kube-proxy")
+    close(flow)
+
+
+def assert_in_time(seconds, has_changed, what):
+    """Only a try that began too late can fail, so a slow machine cannot."""
+    limit = time.monotonic() + seconds
+    while True:
+        is_late = time.monotonic() > limit
+        if has_changed():
+            return
+        assert not is_late, f"{what} takes more than {seconds} s"
 
 
 def check_loss(cluster, client, far):
@@ -329,7 +437,7 @@ def check_young_pods(node):
     pods = [node.pod(name).attach() for name in ("young1", "young2")]
     ebpf.serve(node, pods[1])
     flows = [connect(dial) for dial in services(*pods)]
-    wait_bypassing([node], *flows[::2])
+    wait_bypassing([node], *flows)
     echo(*flows)
     close(*flows)
     for pod in pods:
@@ -389,7 +497,7 @@ def check_policy(nodes, client, near, far):
 
 
 def check_handovers(nodes, loaders, client, near, far):
-    """The young connections are ahead of conntrack when it happens."""
+    """All connections are ahead of conntrack when it happens."""
     node = client.node
 
     def kill_loader():
@@ -404,6 +512,14 @@ def check_handovers(nodes, loaders, client, near, far):
         node.agent.restart()
         loaders[0].start()
 
+    def delete_filters_without_agent():
+        node.agent.kill()
+        for device in ("eth0", "weft-vx", client.host_end, near.host_end):
+            node.run("tc", "filter", "del", "dev", device, "ingress")
+            node.run("tc", "filter", "del", "dev", device, "egress")
+        echo(*young, *old)
+        node.agent.restart()
+
     def switch_off():
         node.agent.kill()
         status = node.agent.restart(*node.agent.options_with("--fast-path=off"))
@@ -416,10 +532,10 @@ def check_handovers(nodes, loaders, client, near, far):
         loaders[0].stop()
         loaders[0].start()
         node.agent.restart()
-    for change in (kill_loader, kill_both, switch_off, upgrade):
+    for change in (kill_loader, kill_both, delete_filters_without_agent, switch_off, upgrade):
         with never(nodes, "invalid", f"at {change.__name__}"):
-            leased = [connect(dial) for dial in carriable(client, near, far)]
-            wait_bypassing(nodes, *leased)
+            old = [connect(dial) for dial in carriable(client, near, far)]
+            wait_bypassing(nodes, *old)
             with traffic.Flows(20) as flows:
                 busy = [flows.open(dial) for dial in dials(client, near, far)]
                 young = [connect(dial) for dial in carriable(client, near, far)]
@@ -429,50 +545,54 @@ def check_handovers(nodes, loaders, client, near, far):
                 wait_open(client, near, far)
                 flows.assert_none_lost(busy)
             close(*young)
-            wait_bypassing(nodes, *leased)
-            close(*leased)
+            wait_bypassing(nodes, *old)
+            close(*old)
         step(f"no flow notices {change.__name__}")
 
 
-def check_long_life(nodes, loaders, client, far):
-    """Five days are cut to 15 s. An idle connection measures them, with and without the agent."""
-    def outlive(flows):
-        idle = connect(clock := dials(client, far)[0])
-        with never(nodes, "invalid", "of old connections"):
-            wait_until(lambda: echo(*flows) or clock.port not in entries(node), 3 * WAIT_S,
-                       "the end of an idle entry", poll_s=0.2)
-        echo(idle)
-        abort(idle)
+def check_dead_agent(nodes, client, far):
+    """Nobody tells the programs about the new rule."""
+    node = far.node
+    flows = [connect(dial) for dial in dials(client, far)]
+    node.agent.kill()
+    wait_bypassing(nodes, *flows)
+    node.nft("table inet fw { chain c { type filter hook forward priority 0; "
+             f"oifname {far.host_end} counter drop; }}; }}")
+
+    def are_stopped():
+        for asker, _ in flows:
+            asker.send(b"?")
+        return not [data for _, server in flows for data in ebpf.drain(server)]
+    assert_in_time(10, are_stopped, "a new rule without the agent")
+    node.nft("delete table inet fw")
+    abort(*flows[::2])
+    close(*flows[1::2])
+    node.agent.restart()
+    wait_open(client, far)
+
+
+def check_long_life(nodes, client, far):
+    """Conntrack keeps a quiet connection for days, although it has missed its last ACK. It also
+    keeps a busy one, for which five days are cut to 15 s. An idle connection measures those."""
     node, timeout = client.node, "net/netfilter/nf_conntrack_tcp_timeout_established"
     wanted = only_tcp(services(client, far))
     quiet = [connect(dial) for dial in wanted]
-    echo(*quiet * 100, size=1000)
-    wait_bypassing(nodes, *quiet)
-    for _, server in quiet:  # A delayed ACK would get the new timeout.
-        server.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
+    for asker, server in quiet:
+        asker.sendall(bytes(1000))  # It is too large for the entry, so conntrack sees it.
+        server.recv(1000)
+    echo(*quiet)
+    for end in sum(quiet, ()):  # A delayed ACK could get the new timeout.
+        end.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
     node.sysctl(timeout, 15)
-    node.agent.restart()
-    wait_open(client, far)
     flows = [connect(dial) for dial in only_tcp(services(client, far))]
-    wait_bypassing(nodes, *flows)
-    outlive(flows)
-    flows += [connect(dial) for dial in only_tcp(services(client, far))]
-    echo(*flows)
-    node.agent.kill()
-    loaders[0].kill()
-    outlive(flows)
-    before = ebpf.on_tunnel(node)
-    echo(*flows * 25)
-    assert ebpf.on_tunnel(node) - before >= 100, "eBPF wraps packets without an agent"
+    idle = connect(clock := dials(client, far)[0])
+    with never(nodes, "invalid", "of old connections"):
+        wait_until(lambda: echo(*flows) or clock.port not in entries(node), 3 * WAIT_S,
+                   "the end of an idle entry", poll_s=0.2)
     assert all(entries(node)[dial.port][1] > 86400 for dial in wanted), "an idle entry ends early"
     node.sysctl(timeout, 5 * 86400)
-    for device in ("eth0", "weft-vx", client.host_end):
-        node.run("tc", "qdisc", "del", "dev", device, "clsact")
-    echo(*flows, *quiet)
-    close(*flows, *quiet)
-    node.agent.restart()
-    loaders[0].start().wait_attached()
-    wait_open(client, far)
+    echo(*flows, *quiet, idle)
+    close(*flows, *quiet, idle)
 
 
 def check_unseen_answers(nodes, client, far):
@@ -517,11 +637,16 @@ STEPS = {
     "switching_on": lambda s: check_switching_on(s.nodes, s.loaders, *s.pods),
     "short": lambda s: check_short_connections(s.nodes, *s.pods, "in the tunnel"),
     "closing": lambda s: check_closing(s.nodes, s.client, s.far),
+    "late_acknowledgement": lambda s: check_late_acknowledgement(s.nodes, s.client, s.far),
+    "dscp": lambda s: check_dscp(s.client, s.far),
     "masquerade": lambda s: check_masquerade(s.nodes, s.client, s.far),
     "forwarding_pod": lambda s: check_forwarding_pod(*s.pods),
     "firewall": lambda s: check_firewall(s.nodes, s.client, s.far),
     "forged_reset": lambda s: check_forged_reset(s.nodes, s.client, s.far),
-    "sack": lambda s: check_return_with_sack(s.nodes, s.client, s.far),
+    "invalid_example": lambda s: check_invalid_example(s.nodes, s.client, s.far),
+    "held_packets": lambda s: check_held_packets(*s.pods),
+    "marks": lambda s: check_marks(s.nodes, s.client, s.far),
+    "new_backend": lambda s: check_new_backend(*s.pods),
     "loss": lambda s: check_loss(s.cluster, s.client, s.far),
     "services": lambda s: check_services(s.nodes, *s.pods),
     "same_ports": lambda s: check_same_ports(s.client, s.far),
@@ -533,5 +658,6 @@ STEPS = {
     "unseen_answers": lambda s: check_unseen_answers(s.nodes, s.client, s.far),
     "router": lambda s: check_router(s.cluster, *s.pods),
     "packets": lambda s: ebpf.check_packets(s.cluster, *s.pods),
-    "long_life": lambda s: check_long_life(s.nodes, s.loaders, s.client, s.far),
+    "dead_agent": lambda s: check_dead_agent(s.nodes, s.client, s.far),
+    "long_life": lambda s: check_long_life(s.nodes, s.client, s.far),
 }

@@ -3,7 +3,8 @@
 
 A Host is a machine to the agent: a network of its own with two cards, its own hostname, machine
 id, /run (memory), /var/lib (a directory that outlives a reboot), a read-only root and a
-read-only /proc/sys. eth1 has the same address on every node, as Vagrant's NAT card has.
+read-only /proc/sys, except for what weft-fast needs. eth1 has the same address on every node, as
+Vagrant's NAT card has.
 """
 
 import json
@@ -44,6 +45,7 @@ mount --bind "$4" /etc/machine-id
 [ ! -d /etc/weft ] || mount -t tmpfs "$0" /etc/weft
 mount -t sysfs -o ro "$0" /sys
 mount --bind /proc/sys /proc/sys
+mount --bind /proc/sys/net/netfilter /proc/sys/net/netfilter
 mount -o remount,bind,ro /proc/sys
 mount -o remount,bind,ro /
 mount -t tmpfs -o mode=1777,size=64m "$0" /tmp

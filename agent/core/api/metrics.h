@@ -86,9 +86,6 @@ struct metric {
 	  "Bytes sent and received through the VXLAN tunnel.", { "direction" }) \
 	X(METRIC_EBPF_PACKETS, "weft_ebpf_packets_total", "counter", \
 	  "Packets forwarded by the eBPF fast path.", { "direction" }) \
-	X(METRIC_EBPF_FALLBACKS, "weft_ebpf_fallbacks_total", "counter", \
-	  "Packets that took the normal kernel path because the eBPF flow table had no room.", \
-	  { "reason" }) \
 	X(METRIC_ENCRYPTION_PAIRS, "weft_encryption_pairs", "gauge", \
 	  "Number of other nodes, by the encryption state of this node's traffic with them. " \
 	  "'weftctl help peers' explains the states.", { "state" }) \

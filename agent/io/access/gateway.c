@@ -175,16 +175,6 @@ void gateway_follow_paths(struct access_pass *pass)
 
 /* ---- the nftables rules that mark packets */
 
-static void set_mark(struct nftnl_rule *rule, uint32_t mark)
-{
-	struct nftnl_expr *expr;
-
-	nft_load_constant(rule, &mark, sizeof(mark));
-	expr = nft_add_expr(rule, "meta");
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_META_KEY, NFT_META_MARK);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_META_SREG, NFT_REG_1);
-}
-
 static struct nftnl_rule *match_mark(const struct table_draft *draft, uint32_t mark)
 {
 	struct nftnl_rule *rule = table_new_rule(draft);
@@ -223,7 +213,7 @@ static void add_marking(struct table_draft *draft, const struct want_access_rout
 	nft_match_links(rule, NFT_META_IIFNAME, NFT_CMP_EQ, links);
 	nft_load_address(rule, IP_SADDR, route->gateway.prefix.ip.len, NFT_REG_1);
 	nft_look_up(rule, pods, false);
-	set_mark(rule, is_here ? MARK_AT_GATEWAY : MARK_TO_GATEWAY);
+	nft_set_mark(rule, is_here ? MARK_AT_GATEWAY : MARK_TO_GATEWAY);
 	table_add_verdict(draft, rule, NF_ACCEPT, "this pod may use the route");
 }
 
@@ -272,7 +262,7 @@ static void add_visitors(struct table_draft *draft, uint8_t len)
 			 ip_prefix_of_host(access_pod_address(want, want->overlay_ip, len)));
 	nft_load_address(rule, IP_SADDR, len, NFT_REG_1);
 	nft_look_up(rule, visitors, false);
-	set_mark(rule, MARK_AT_GATEWAY);
+	nft_set_mark(rule, MARK_AT_GATEWAY);
 	table_add_verdict(draft, rule, NF_ACCEPT, "this pod may connect to the host");
 }
 
@@ -301,7 +291,7 @@ static void add_unmarking(struct table_draft *draft, uint32_t mark)
 {
 	struct nftnl_rule *rule = match_mark(draft, mark);
 
-	set_mark(rule, 0);
+	nft_set_mark(rule, 0);
 	table_add_verdict(draft, rule, NF_ACCEPT, "the mark has done its work");
 }
 

@@ -24,7 +24,7 @@
 static int open_sockets(struct dataplane *dp, struct err *err)
 {
 	static const int route[] = { RTNLGRP_LINK, RTNLGRP_IPV4_NETCONF, RTNLGRP_IPV6_NETCONF,
-				     RTNLGRP_IPV6_IFINFO };
+				     RTNLGRP_IPV6_IFINFO, RTNLGRP_TC };
 	static const int filter[] = { NFNLGRP_NFTABLES };
 	struct netlink *monitor = &dp->route_monitor;
 	struct epoll_event readable = { .events = EPOLLIN };
@@ -159,6 +159,7 @@ void dataplane_forget_pod(struct dataplane *dp, const char *host_if)
 	if (!pod)
 		return;
 	ruleset_want_pod(dp->ruleset, host_if, pod->want.ip, false);
+	ebpf_doubt_address(dp->ebpf, pod->want.ip);
 	dataplane_schedule(dp, DATAPLANE_DUE_CHANGES);
 	pod_table_remove(&dp->pods, pod);
 }

@@ -372,12 +372,12 @@ bool bandwidth_is_ifb(const struct rtnl_link *link, char ret_host_if[static IFNA
 /* Returns the ifindex of the ifb device that belongs to this host veth, or 0 if none is found. */
 uint32_t bandwidth_find_ifb(struct netlink *route, const char *host_if);
 
-/* ---- ebpf.c, ebpf_tables.c and ebpf_leases.c */
+/* ---- ebpf.c and ebpf_doubts.c */
 
 /*
- * Attaches the eBPF fast path programs, which weft-fast has loaded, and fills their tables from the
- * desired state (docs/internals/ebpf.md). Called by daemon/ebpf.c. This needs CAP_NET_ADMIN, but
- * never calls bpf().
+ * Attaches the eBPF fast path programs, which weft-fast has loaded, and tells them when
+ * rules or routes change (docs/internals/ebpf.md). Called by daemon/ebpf.c. This needs
+ * CAP_NET_ADMIN, but never calls bpf().
  *
  * Our tc filters run after those of other programs. We never remove the clsact qdisc, because the
  * device would briefly drop packets, and other programs may be using it.
@@ -387,8 +387,7 @@ struct ebpf;
 
 /* On success, ebpf_new() takes ownership of the descriptors. It borrows `traced`, the addresses of
  * up to two pods that `weftctl trace` is following. Their packets must stay off the fast path,
- * because a trace sees only what passes through nftables. Both ebpf_new() and ebpf_free() send all
- * flows back to the kernel's normal path. */
+ * because a trace sees only what passes through nftables. */
 int ebpf_new(struct dataplane *dp, const int fds[static EBPF_FDS], const uint32_t traced[static 2],
 	     struct ebpf **ret, struct err *err);
 void ebpf_free(struct ebpf *ebpf);
@@ -397,30 +396,30 @@ void ebpf_free(struct ebpf *ebpf);
  * briefly drops packets when it gets a qdisc, so call this after each pass. It does nothing
  * unless one of the devices is new. */
 void ebpf_prepare_devices(struct dataplane *dp);
-/* Keeps the eBPF programs attached and their tables up to date. Call this once a second. Returns
+/* Asks for the nftables rules that the fast path relies on, if weft-fast has raised conntrack's
+ * sysctls. They stay while it is away, so that new connections can take the fast path later. Call
+ * this before each pass. */
+void ebpf_prepare_rules(struct dataplane *dp);
+/* Keeps the eBPF programs attached. Call this once a second. Returns
  * false while they are not attached to the tunnel, and so cannot forward any traffic. */
 bool ebpf_tick(struct ebpf *ebpf, bool ethernet);
-/* Returns true if the kernel has refused to attach the programs to the tunnel. */
+/* Returns true if the kernel has refused the programs on the tunnel, or their rules. */
 bool ebpf_is_refused(const struct ebpf *ebpf);
-/* Handles the eBPF programs' requests for permission to forward a flow without conntrack. Call it
- * when the EBPF_REQUESTS descriptor is readable. */
-void ebpf_leases_grant(struct ebpf *ebpf);
-/* Returns true if eBPF encapsulates packets to this address itself, bypassing the VXLAN device. */
-bool ebpf_wraps_for(const struct ebpf *ebpf, uint32_t ip);
+/* The programs note how the kernel encapsulates a packet with EBPF_WATCH_PRIORITY. The first
+ * function forgets that, and the second returns true if they have seen another such packet. */
+void ebpf_test_begin(struct ebpf *ebpf);
+bool ebpf_test_is_ready(const struct ebpf *ebpf);
 
-/* These four functions accept a NULL `ebpf`. ebpf_sync() updates the eBPF tables from the desired
- * state; call it before routes change and after nftables rules have changed. The ebpf_doubt_*()
- * functions invalidate cached firewall verdicts, so that the affected flows take the kernel's
- * normal path until its rules have accepted them again. */
+/* The following functions accept a NULL `ebpf`. Call ebpf_sync() when pods, nftables rules or
+ * `traced` have changed outside a pass. The ebpf_doubt_*() functions send flows back to the
+ * kernel's normal path, until its rules have accepted them again. */
+void ebpf_before_pass(struct ebpf *ebpf);
+void ebpf_after_pass(struct ebpf *ebpf, bool audited);
 void ebpf_sync(struct ebpf *ebpf);
 void ebpf_doubt_address(struct ebpf *ebpf, uint32_t ip);
 void ebpf_doubt_all(struct ebpf *ebpf);
 uint64_t ebpf_count(const struct ebpf *ebpf, enum ebpf_counter counter);
 
-/* Removes the eBPF tc filters that a killed agent left behind, without breaking the connections
- * that they were forwarding. This needs the tunnel's name and the pod range, so it does nothing and
- * returns false until dataplane_want() has supplied them. */
-bool ebpf_take_over(struct dataplane *dp);
 /* Removes Weft's eBPF filters from all links. Returns how many it removed, or a negative errno. */
 int ebpf_sweep(struct netlink *route, struct err *err);
 

@@ -179,14 +179,6 @@ static uint32_t wg_route_mtu(const struct dataplane *dp, const struct want_nexth
 	return nexthop->mtu < dp->want.wg.mtu ? nexthop->mtu / WG_PADDING * WG_PADDING : 0;
 }
 
-uint32_t dataplane_path_mtu(const struct dataplane *dp, const struct want_nexthop *nexthop)
-{
-	if (nexthop->transport == TRANSPORT_WG)
-		return wg_route_mtu(dp, nexthop) ?: dp->want.wg.mtu;
-	return nexthop->mtu && nexthop->mtu < dp->want.tunnel.mtu ? nexthop->mtu
-								  : dp->want.tunnel.mtu;
-}
-
 /* Emits a native route or its neighbour entry. These resemble the tunnel's, but use the underlay
  * interface and the MAC of the peer's underlay interface. The route keeps the tunnel's MTU, since
  * the pods use that MTU too. */

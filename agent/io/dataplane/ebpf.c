@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Attaches the eBPF fast path programs to the node's links as tc filters, and maps their tables
- * into the agent's memory. weft-fast loads the programs and passes us their descriptors.
+ * Attaches the eBPF fast path programs to the node's links as tc filters, and describes the node
+ * to them in shared memory. weft-fast loads the programs and passes us their descriptors.
  *
- * ebpf_tick() is called once a second. It restores missing filters and tells the programs that the
- * agent is still running.
+ * ebpf_tick() is called once a second, and restores missing filters.
  */
 #include "io/dataplane/private.h"
 
@@ -15,18 +14,18 @@
 #include <linux/pkt_sched.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/random.h>
 #include <sys/vfs.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/array.h"
 #include "base/xalloc.h"
 #include "weft/net.h"
+#include "weft/sysctl.h"
 
 enum {
 	FILTER_HANDLE = RTNL_PROTOCOL_WEFT,
 	REPAIR_S = 10,
-	ABSENCE_S = 3, /* the programs stop forwarding this long after the last tick */
 	/* The most pods whose filters we attach per tick. Adding a qdisc to a running pod's link
 	 * waits for an RCU grace period, so doing all pods at once would stall the event loop. */
 	PODS_PER_S = 64,
@@ -71,6 +70,21 @@ void ebpf_prepare_devices(struct dataplane *dp)
 			(void)require_clsact(&dp->route, links[i], &(struct err){ 0 });
 		dp->prepared[i] = links[i];
 	}
+}
+
+void ebpf_prepare_rules(struct dataplane *dp)
+{
+	bool is_tolerant = true;
+
+	if (dataplane_due(dp) < DATAPLANE_DUE_AUDIT)
+		return;
+	for (size_t i = 0; i < EBPF_SYSCTLS; i++) {
+		uint32_t value = 0;
+
+		(void)sysctl_read(ebpf_sysctls[i].name, &value);
+		is_tolerant = is_tolerant && value >= ebpf_sysctls[i].value;
+	}
+	ruleset_want_tolerant(dp->ruleset, is_tolerant);
 }
 
 static int install_filter(struct ebpf *ebpf, uint32_t ifindex, enum ebpf_fd program,
@@ -135,24 +149,18 @@ int ebpf_sweep(struct netlink *route, struct err *err)
 	return result;
 }
 
-struct filters_found {
-	bool ours, foreign;
-};
-
-static void note_filter(void *arg, const struct nlmsghdr *message)
+static void note_filter(void *found, const struct nlmsghdr *message)
 {
 	uint32_t priority = ((const struct tcmsg *)mnl_nlmsg_get_payload(message))->tcm_info >> 16;
-	struct filters_found *found = arg;
 
-	if (priority == PRIORITY_EBPF)
-		found->ours = true;
-	else if (priority != PRIORITY_RELAY_OWN && priority != PRIORITY_RELAY_OTHERS)
-		found->foreign = true;
+	if (priority != PRIORITY_EBPF && priority != PRIORITY_RELAY_OWN &&
+	    priority != PRIORITY_RELAY_OTHERS)
+		*(bool *)found = true;
 }
 
-static struct filters_found find_filters(struct netlink *route, uint32_t ifindex)
+static bool has_foreign_filters(struct netlink *route, uint32_t ifindex)
 {
-	struct filters_found found = { 0 };
+	bool found = false;
 
 	for (size_t i = 0; i < 2; i++) {
 		char buffer[64];
@@ -165,36 +173,11 @@ static struct filters_found find_filters(struct netlink *route, uint32_t ifindex
 	return found;
 }
 
-/* Removes the filters that a killed agent left behind. Conntrack has missed packets of the
- * connections that they forwarded, and would find later ones invalid. We cannot tell which
- * connections those are, because the old flow table may be inaccessible, so we relax the TCP window
- * check for all of them. A second scan catches connections that started during the first. */
-bool ebpf_take_over(struct dataplane *dp)
-{
-	const struct forward *want = &dp->want;
-	struct err err = { 0 };
-
-	if (!dp->wanting)
-		return false;
-	if (find_filters(&dp->route, veth_link_index(&dp->route, want->tunnel.name)).ours)
-		(void)conntrack_loosen_all(&dp->filter, want->range, want->prefix6, &err);
-	if (ebpf_sweep(&dp->route, &err) > 0)
-		(void)conntrack_loosen_all(&dp->filter, want->range, want->prefix6, &err);
-	if (err.code)
-		log_line(dp->log, LOG_WARN,
-			 "%s -> connections opened just before the previous agent stopped may hang",
-			 ERR_TEXT(&err));
-	return true;
-}
-
 /* ---- keeping the filters attached to each link */
-
-enum { NO_PROGRAM = EBPF_TABLES };
 
 struct link_kind {
 	const char *name;
-	/* The program for each direction: an enum ebpf_fd, or NO_PROGRAM. */
-	unsigned ingress, egress;
+	enum ebpf_fd ingress, egress;
 };
 
 /* Attaches the filters to a link, and periodically restores them. An ifindex of 0 means that there
@@ -208,9 +191,7 @@ static bool follow_link(struct ebpf *ebpf, struct ebpf_link *link, uint32_t ifin
 		*link = (struct ebpf_link){ ifindex };
 	if (ifindex == 0 || link->due > ebpf->ticks)
 		return false;
-	if (kind.egress != NO_PROGRAM)
-		(void)install_filter(ebpf, ifindex, kind.egress, &err);
-	if (kind.ingress != NO_PROGRAM && err.code == 0)
+	if (install_filter(ebpf, ifindex, kind.egress, &err) == 0)
 		(void)install_filter(ebpf, ifindex, kind.ingress, &err);
 	if (err.code && err.code != link->error && err.code != ENODEV)
 		log_line(ebpf->dp->log, LOG_INFO,
@@ -222,17 +203,37 @@ static bool follow_link(struct ebpf *ebpf, struct ebpf_link *link, uint32_t ifin
 	return true;
 }
 
+/* Returns true if the pod may use the fast path. That excludes pods with bandwidth limits, pods
+ * that Weft has isolated by removing their route, and pods that are being traced. */
+static bool wants_pod(const struct ebpf *ebpf, const struct want_pod *pod)
+{
+	return !pod->isolated && !pod->ingress.bits_per_s && !pod->egress.bits_per_s &&
+	       pod->ip != ebpf->traced[0] && pod->ip != ebpf->traced[1];
+}
+
+/* Without filters on a pod's link, the programs learn nothing about either direction. */
+static void release_unwanted_pods(struct ebpf *ebpf)
+{
+	for (size_t i = 0; i < ebpf->dp->pods.n; i++) {
+		struct dataplane_pod *pod = ebpf->dp->pods.by[POD_TABLE_BY_LINK].items[i];
+
+		if (!pod->filters.ifindex || wants_pod(ebpf, &pod->want))
+			continue;
+		(void)remove_filters(&ebpf->dp->route, pod->filters.ifindex, NULL);
+		ebpf_doubt_address(ebpf, pod->want.ip);
+		pod->filters = (struct ebpf_link){ 0 };
+	}
+}
+
 static bool follow_pod(struct ebpf *ebpf, struct dataplane_pod *pod)
 {
-	if (!ebpf_wants_pod(ebpf, pod)) {
-		pod->filters = (struct ebpf_link){ pod->ifindex };
+	if (!wants_pod(ebpf, &pod->want))
 		return false;
-	}
 	return follow_link(ebpf, &pod->filters, pod->ifindex,
 			   (struct link_kind){ pod->want.host_if, EBPF_FROM_LINK, EBPF_TO_LINK });
 }
 
-void ebpf_follow_transports(struct ebpf *ebpf)
+static void follow_transports(struct ebpf *ebpf)
 {
 	struct dataplane *dp = ebpf->dp;
 
@@ -242,17 +243,15 @@ void ebpf_follow_transports(struct ebpf *ebpf)
 		    (struct link_kind){ WEFT_WG_NAME, EBPF_FROM_WIREGUARD, EBPF_TO_WIREGUARD });
 }
 
-/* Returns the ifindex of the interface for native routes, or 0 if the fast path cannot be used on
- * it because it is a bridge. Our ingress filter must see packets before conntrack does, and with
- * br_netfilter, conntrack sees a bridge's packets first. */
-static uint32_t find_native_nic(struct dataplane *dp)
+/* Returns true if there are native routes, and their interface is no bridge. Our ingress filter
+ * must see packets before conntrack does, and with br_netfilter, conntrack sees a bridge's
+ * first. */
+static bool may_use_native_routes(struct dataplane *dp)
 {
 	uint32_t nic = dataplane_native_nic(dp);
 	struct rtnl_link link;
 
-	return nic && rtnl_get_link_at(&dp->route, nic, &link) && strcmp(link.kind, "bridge") != 0
-		       ? nic
-		       : 0;
+	return nic && rtnl_get_link_at(&dp->route, nic, &link) && strcmp(link.kind, "bridge") != 0;
 }
 
 static void follow_underlay(struct ebpf *ebpf, bool ethernet)
@@ -264,56 +263,147 @@ static void follow_underlay(struct ebpf *ebpf, bool ethernet)
 	if (ebpf->underlay.ifindex != 0 && ebpf->underlay.ifindex != nic)
 		(void)remove_filters(&dp->route, ebpf->underlay.ifindex, NULL);
 	follow_link(ebpf, &ebpf->underlay, nic,
-		    (struct link_kind){ "the underlay", EBPF_FROM_UNDERLAY, NO_PROGRAM });
-	follow_link(ebpf, &ebpf->native, nic ? find_native_nic(dp) : 0,
-		    (struct link_kind){ "native routes", NO_PROGRAM, EBPF_TO_LINK });
+		    (struct link_kind){ "the underlay", EBPF_FROM_UNDERLAY, EBPF_TO_UNDERLAY });
+	ebpf->has_native = may_use_native_routes(dp);
 }
 
-static bool is_shared(struct netlink *route, uint32_t tunnel)
-{
-	struct rtnl_link link;
+/* ---- bypassing the links that no other program uses */
 
-	return !tunnel || !rtnl_get_link_at(route, tunnel, &link) ||
-	       strcmp(link.qdisc, "noqueue") != 0 || find_filters(route, tunnel).foreign;
+/* Returns true if it had to ask the kernel. That lets a packet skip a veth only into another
+ * namespace, which a WireGuard client does not have. */
+static bool examine_link(struct netlink *route, struct ebpf_link *link)
+{
+	struct rtnl_link found;
+
+	if (!link->attached || link->is_examined)
+		return false;
+	link->is_examined = true;
+	link->may_bypass = rtnl_get_link_at(route, link->ifindex, &found) &&
+			   strcmp(found.qdisc, "noqueue") == 0 &&
+			   (strcmp(found.kind, "veth") != 0 || found.peer_nsid != RTNL_NO_NSID) &&
+			   !has_foreign_filters(route, link->ifindex);
+	return true;
 }
 
-uint32_t ebpf_now_s(const struct ebpf *ebpf)
+static void publish_veth(struct ebpf *ebpf, const struct dataplane_pod *pod)
 {
-	struct timespec now;
+	uint32_t ifindex = pod->filters.ifindex;
 
-	clock_gettime(CLOCK_MONOTONIC_COARSE, &now);
-	return (uint32_t)(now.tv_sec - ebpf->clock_offset_s);
+	ebpf->shared->skippable[ifindex % EBPF_VETHS] = pod->filters.may_bypass ? ifindex : 0;
+}
+
+/* Packets pass through the link from now on, and the next tick looks whether they must. */
+void ebpf_note_tc(struct ebpf *ebpf, uint32_t ifindex)
+{
+	for (size_t i = 0; ebpf && i < ebpf->dp->pods.n; i++) {
+		struct dataplane_pod *pod = ebpf->dp->pods.by[POD_TABLE_BY_LINK].items[i];
+
+		if (ifindex && ifindex != pod->filters.ifindex)
+			continue;
+		pod->filters.is_examined = pod->filters.may_bypass = false;
+		publish_veth(ebpf, pod);
+	}
+	if (ebpf && (!ifindex || ifindex == ebpf->tunnel.ifindex)) {
+		ebpf->tunnel.is_examined = ebpf->tunnel.may_bypass = false;
+		ebpf_sync(ebpf);
+	}
+}
+
+/* ---- describing the node to the programs */
+
+static bool is_attached(const struct ebpf_link *link, uint32_t ifindex)
+{
+	return link->attached && link->ifindex == ifindex;
+}
+
+static struct ebpf_node wanted_node(const struct ebpf *ebpf)
+{
+	const struct forward *want = &ebpf->dp->want;
+	struct ebpf_node node = { 0 };
+
+	if (!want->have_tunnel || !ruleset_is_ready_for_ebpf(ebpf->dp->ruleset))
+		return node;
+	node.range = want->range.ip;
+	node.range_size = UINT32_C(1) << (32 - want->range.len);
+	node.tunnel = ebpf->tunnel.ifindex;
+	node.vni = htobe32(want->tunnel.vni << 8);
+	node.port = htobe16(want->tunnel.port);
+	memcpy(node.prefix6, &want->prefix6, sizeof(node.prefix6));
+	memcpy(node.mac, &want->tunnel.mac, sizeof(node.mac));
+	node.has_native = ebpf->has_native;
+	node.may_wrap = is_attached(&ebpf->underlay, want->tunnel.dev_ifindex) &&
+			is_attached(&ebpf->tunnel, ebpf->dp->tunnel) && ebpf->tunnel.may_bypass;
+	return node;
+}
+
+void ebpf_sync(struct ebpf *ebpf)
+{
+	struct ebpf_node node;
+
+	if (!ebpf)
+		return;
+	follow_transports(ebpf);
+	node = wanted_node(ebpf);
+	if (memcmp(&node, &ebpf->shared->node, sizeof(node)) != 0) {
+		ebpf->shared->node = node;
+		ebpf_doubt_all(ebpf);
+	}
+	ebpf_doubt_rules(ebpf);
+	release_unwanted_pods(ebpf);
 }
 
 bool ebpf_tick(struct ebpf *ebpf, bool ethernet)
 {
 	struct dataplane *dp = ebpf->dp;
 
-	if (++ebpf->ticks % REPAIR_S == 0)
-		ebpf_leases_read_timeouts(ebpf);
-	ebpf_leases_settle_young(ebpf);
-	ebpf->tables->agent_until_s = ebpf_now_s(ebpf) + ABSENCE_S;
-	ebpf_follow_transports(ebpf);
+	ebpf->ticks++;
+	follow_transports(ebpf);
 	follow_underlay(ebpf, ethernet && ebpf->tunnel.attached);
-	for (size_t i = 0, n = 0; ebpf->tunnel.attached && i < dp->pods.n && n < PODS_PER_S; i++)
-		n += follow_pod(ebpf, dp->pods.by[POD_TABLE_BY_LINK].items[i]);
-	ebpf->is_tunnel_shared = is_shared(&dp->route, dp->tunnel);
+	examine_link(&dp->route, &ebpf->tunnel);
 	ebpf_sync(ebpf);
-	ebpf_find_neighbours(ebpf);
+	for (size_t i = 0, n = 0; ebpf->tunnel.attached && i < dp->pods.n && n < PODS_PER_S; i++) {
+		struct dataplane_pod *pod = dp->pods.by[POD_TABLE_BY_LINK].items[i];
+
+		n += follow_pod(ebpf, pod);
+		if (examine_link(&dp->route, &pod->filters))
+			publish_veth(ebpf, pod);
+	}
 	ruleset_want_ebpf(dp->ruleset, ebpf->tunnel.attached);
 	return ebpf->tunnel.attached;
 }
 
+/* ---- queries and counters */
+
+void ebpf_test_begin(struct ebpf *ebpf)
+{
+	ebpf->shared->test_device = 0;
+}
+
+bool ebpf_test_is_ready(const struct ebpf *ebpf)
+{
+	return ebpf->shared->test_device != 0;
+}
+
+uint64_t ebpf_count(const struct ebpf *ebpf, enum ebpf_counter counter)
+{
+	uint64_t sum = 0;
+
+	for (size_t cpu = 0; ebpf && cpu < EBPF_CPUS; cpu++)
+		sum += ebpf->shared->counts[cpu][counter];
+	return sum;
+}
+
 bool ebpf_is_refused(const struct ebpf *ebpf)
 {
-	return ebpf->tunnel.error != 0 && ebpf->tunnel.error != ENODEV;
+	return (ebpf->tunnel.error != 0 && ebpf->tunnel.error != ENODEV) ||
+	       ruleset_refuses_ebpf(ebpf->dp->ruleset);
 }
 
 /* ---- setup and teardown */
 
 /* Maps an eBPF map into memory. Ordinary files are rejected: the kernel checks that an eBPF map is
  * large enough for the mapping, but a file that is too short would cause SIGBUS later. */
-static void *map_memory(int fd, size_t size, int protection, size_t offset)
+static struct ebpf_shared *map_shared(int fd)
 {
 	struct statfs system;
 	void *memory;
@@ -322,71 +412,37 @@ static void *map_memory(int fd, size_t size, int protection, size_t offset)
 		errno = EBADF;
 		return NULL;
 	}
-	memory = mmap(NULL, size, protection, MAP_SHARED, fd, (off_t)offset);
+	memory = mmap(NULL, sizeof(struct ebpf_shared), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 	return memory == MAP_FAILED ? NULL : memory;
-}
-
-static void unmap_all(const struct ebpf *ebpf)
-{
-	size_t page = (size_t)getpagesize();
-
-	if (ebpf->tables)
-		munmap(ebpf->tables, sizeof(*ebpf->tables));
-	if (ebpf->requests.consumed)
-		munmap(ebpf->requests.consumed, page);
-	if (ebpf->requests.produced)
-		munmap(ebpf->requests.produced, page + EBPF_RING_SIZE);
-}
-
-static int map_all(struct ebpf *ebpf, struct err *err)
-{
-	struct ebpf_ring *ring = &ebpf->requests;
-	size_t page = (size_t)getpagesize();
-	int both = PROT_READ | PROT_WRITE;
-
-	ebpf->tables = map_memory(ebpf->fds[EBPF_TABLES], sizeof(*ebpf->tables), both, 0);
-	ring->consumed = map_memory(ebpf->fds[EBPF_REQUESTS], page, both, 0);
-	ring->produced =
-		map_memory(ebpf->fds[EBPF_REQUESTS], page + EBPF_RING_SIZE, PROT_READ, page);
-	if (!ebpf->tables || !ring->consumed || !ring->produced) {
-		err_set(err, errno, "map the table of weft-fast");
-		unmap_all(ebpf);
-		return -err->code;
-	}
-	ring->data = (const char *)ring->produced + page;
-	return 0;
 }
 
 int ebpf_new(struct dataplane *dp, const int fds[static EBPF_FDS], const uint32_t traced[static 2],
 	     struct ebpf **ret, struct err *err)
 {
-	struct conntrack_tuple none = { ip_from4(0), ip_from4(0), .protocol = PROTOCOL_TCP };
 	struct ebpf ebpf = { .dp = dp, .traced = traced };
+	uint64_t secret;
 
-	if (conntrack_find(&dp->filter, &none, &(struct conntrack_entry){ 0 }) != -ENOENT)
-		return err_refuse(err, EINVAL, "eBPF needs the module nf_conntrack_netlink");
+	if (getrandom(&secret, sizeof(secret), 0) != sizeof(secret))
+		return err_set(err, errno, "draw a secret for weft-fast");
+	ebpf.shared = map_shared(fds[EBPF_SHARED]);
+	if (!ebpf.shared)
+		return err_set(err, errno, "map the memory of weft-fast");
 	memcpy(ebpf.fds, fds, sizeof(ebpf.fds));
-	if (map_all(&ebpf, err) < 0)
-		return -err->code;
-	memset(ebpf.tables, 0, sizeof(*ebpf.tables));
-	ebpf.clock_offset_s = host_read_number("/proc/self/timens_offsets", 0);
-	ebpf_leases_read_timeouts(&ebpf);
+	/* The cache may hold entries from the time of another agent. A new secret voids them. */
+	memset(ebpf.shared, 0, sizeof(*ebpf.shared));
+	ebpf.shared->secret = secret | 1;
 	for (size_t i = 0; i < dp->pods.n; i++)
 		dp->pods.by[POD_TABLE_BY_LINK].items[i]->filters = (struct ebpf_link){ 0 };
-	*ret = xmemdup(&ebpf, sizeof(ebpf));
+	*ret = dp->ebpf = xmemdup(&ebpf, sizeof(ebpf));
 	return 0;
 }
 
 void ebpf_free(struct ebpf *ebpf)
 {
-	ebpf_clear(ebpf);
+	ebpf->dp->ebpf = NULL;
 	(void)ebpf_sweep(&ebpf->dp->route, NULL);
-	/* A new connection that has bypassed conntrack stalls without the filters, unless we relax
-	 * its TCP window check. ebpf_clear() has done that once. Repeat it for connections that
-	 * changed state between that call and the removal of the filters. */
-	ebpf_leases_settle_young(ebpf);
 	ruleset_want_ebpf(ebpf->dp->ruleset, false);
-	unmap_all(ebpf);
+	munmap(ebpf->shared, sizeof(*ebpf->shared));
 	for (int i = 0; i < EBPF_FDS; i++)
 		close(ebpf->fds[i]);
 	free(ebpf);

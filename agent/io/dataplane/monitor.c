@@ -212,6 +212,8 @@ static void learn_mac(struct dataplane *dp, const struct rtnl_neigh *neigh,
 {
 	const struct dataplane_pod *pod = pod_table_learn(&dp->pods, neigh);
 
+	if (pod)
+		ebpf_doubt_address(dp->ebpf, pod->want.ip);
 	if (!pod || !pod->want.ipv6)
 		return;
 	dataplane_note_mac(dp, pod);
@@ -272,6 +274,10 @@ static void on_item(struct dataplane *dp, const struct nlmsghdr *message,
 	if (item.kind == DATAPLANE_NEIGHS && message->nlmsg_pid == 0 &&
 	    kernel_filter_drops(dp, &item.neigh))
 		return;
+	if (item.kind == DATAPLANE_NEIGHS)
+		ebpf_doubt_neighbour(dp->ebpf, &item.neigh);
+	if (item.kind == DATAPLANE_ROUTES && is_nic(dp, item_link(&item)))
+		ebpf_doubt_all(dp->ebpf); /* other nodes may lie behind another router now */
 	if (item.kind == DATAPLANE_ADDRESSES && !dataplane_is_our_link(dp, item.address.ifindex) &&
 	    item.address.scope == RT_SCOPE_UNIVERSE)
 		news->underlay = true;
@@ -346,6 +352,16 @@ static void on_setting(struct dataplane *dp, const struct nlmsghdr *message,
 		note_drift(dp, news);
 }
 
+/* ---- qdiscs and filters */
+
+static void on_tc(struct dataplane *dp, const struct nlmsghdr *message)
+{
+	const struct tcmsg *header = mnl_nlmsg_get_payload(message);
+
+	if (mnl_nlmsg_get_payload_len(message) >= sizeof(*header))
+		ebpf_note_tc(dp->ebpf, (uint32_t)header->tcm_ifindex);
+}
+
 /* ---- reading and dispatching notifications */
 
 static void on_rtnetlink(struct dataplane *dp, const struct nlmsghdr *message,
@@ -357,6 +373,8 @@ static void on_rtnetlink(struct dataplane *dp, const struct nlmsghdr *message,
 		on_link(dp, message, news);
 	else if (message->nlmsg_pid == dp->route.portid)
 		return;
+	else if (type >= RTM_NEWQDISC && type <= RTM_DELTFILTER)
+		on_tc(dp, message);
 	else if (!dp->wanting)
 		news->underlay = true;
 	else if (type == RTM_NEWNETCONF)
@@ -376,6 +394,7 @@ void dataplane_events(struct dataplane *dp, struct dataplane_notices *ret)
 	if (cursor.error) { /* notifications were lost, so anything may have changed */
 		note_drift(dp, ret);
 		ret->underlay = ret->pods = dp->has_foreign_routes = true;
+		ebpf_note_tc(dp->ebpf, 0);
 	}
 	if (ruleset_listen(dp->ruleset)) {
 		dataplane_schedule(dp, DATAPLANE_DUE_CHANGES);

@@ -95,6 +95,10 @@ struct ebpf_link {
 	/* When to check the filters again, counted in calls of ebpf_tick() (one per second). */
 	uint32_t due;
 	bool attached;
+	/* Packets may bypass the link, because no other program has a qdisc or tc filter on
+	 * it. */
+	bool may_bypass;
+	bool is_examined; /* tc has not changed anything on the link since we looked */
 	int error; /* errno of the last attempt to attach the filters, to avoid logging it twice */
 };
 
@@ -173,8 +177,6 @@ bool dataplane_nexthop_of(const struct dataplane *dp, const struct dataplane_ite
 /* Returns the route's destination as an IPv4 prefix. An IPv6 destination is converted to the
  * matching part of the IPv4 pod range; if no part matches, the result has length 0. */
 struct prefix dataplane_dst4(const struct dataplane *dp, const struct rtnl_route *route);
-/* Returns the effective MTU of the routes to this peer. */
-uint32_t dataplane_path_mtu(const struct dataplane *dp, const struct want_nexthop *nexthop);
 bool dataplane_wants_ipv6(const struct dataplane *dp);
 bool dataplane_in_range(const struct dataplane *dp, const struct rtnl_route *route);
 
@@ -303,6 +305,7 @@ struct dataplane {
 	struct ruleset *ruleset;
 	struct dataplane_ports ports;
 	struct dataplane_wg wg;
+	struct ebpf *ebpf;    /* NULL unless weft-fast has supplied its programs */
 	uint32_t prepared[3]; /* the ifindexes that ebpf_prepare_devices() has seen last */
 
 	bool wanting;        /* a desired state has been set with dataplane_want() */
@@ -563,43 +566,24 @@ void bandwidth_notify_ifb(struct dataplane *dp, const struct rtnl_link *link, bo
 void bandwidth_repair(struct dataplane_pass *pass);
 void bandwidth_remove_stray_ifbs(struct dataplane_pass *pass);
 
-/* ---- eBPF (ebpf.c, ebpf_tables.c and ebpf_leases.c) */
+/* ---- eBPF (ebpf.c and ebpf_doubts.c) */
 
 struct ebpf {
 	struct dataplane *dp;
 	const uint32_t *traced;
 	int fds[EBPF_FDS];
-	struct ebpf_tables *tables; /* memory shared with the eBPF programs */
-	struct ebpf_ring {
-		unsigned long *consumed, *produced;
-		const void *data;
-	} requests;
+	struct ebpf_shared *shared;
 	struct ebpf_link underlay, tunnel, wireguard;
-	struct ebpf_link native; /* the egress filter on the underlay, for native routes */
-	bool is_tunnel_shared;   /* another program has a qdisc or tc filter on the tunnel */
-	uint64_t serial;         /* the version of the desired state that tables->blocks reflects */
-	uint32_t ticks, cursor;
-	long clock_offset_s; /* CLOCK_MONOTONIC offset of our time namespace */
-	/* conntrack's timeouts for TCP, answered UDP and unanswered UDP flows, in seconds. */
-	uint32_t tcp_s, udp_s, unanswered_s;
-	uint32_t page_ips[EBPF_PAGES]; /* the first address of each block in tables->pods */
-	uint8_t last_page;
+	bool has_native;
+	uint64_t serial; /* the version of the desired state at the end of the last pass */
+	uint32_t ticks;
+	struct mac neighbours[1024]; /* on the underlay, by the low bits of their address */
 };
 
-/* Returns the time as the eBPF programs see it, without our time namespace's offset. */
-uint32_t ebpf_now_s(const struct ebpf *ebpf);
-/* Attaches the eBPF filters to a newly created tunnel or WireGuard device. */
-void ebpf_follow_transports(struct ebpf *ebpf);
-bool ebpf_wants_pod(const struct ebpf *ebpf, const struct dataplane_pod *pod);
-/* Sends all flows back to the kernel's normal path, and empties the eBPF tables of pods and
- * blocks. */
-void ebpf_clear(struct ebpf *ebpf);
-/* Checks whether the nodes that own remote blocks are on our local link, in which case the eBPF
- * programs can skip the route lookup. Each call checks a few blocks, continuing where the last call
- * stopped. */
-void ebpf_find_neighbours(struct ebpf *ebpf);
-void ebpf_leases_read_timeouts(struct ebpf *ebpf);
-/* The programs forward a new ("young") connection without conntrack's knowledge, so it would stall
- * if they were removed. This adjusts the conntrack entries of all such connections, so that the
- * kernel can take them back at any time. */
-void ebpf_leases_settle_young(struct ebpf *ebpf);
+/* Call this when another program has changed a link's qdiscs or filters, or with 0 if it may have
+ * changed any. `ebpf` may be NULL. */
+void ebpf_note_tc(struct ebpf *ebpf, uint32_t ifindex);
+/* Doubts the addresses that the ruleset has collected. */
+void ebpf_doubt_rules(struct ebpf *ebpf);
+/* Call this for each notification about a neighbour. `ebpf` may be NULL. */
+void ebpf_doubt_neighbour(struct ebpf *ebpf, const struct rtnl_neigh *neigh);

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Reads and changes the kernel's connection tracking table. We delete entries that have become
- * stale (a "purge"), such as those of a removed pod, and collect traffic statistics. We also adjust
- * the entries of flows on the eBPF fast path, whose packets bypass conntrack.
+ * stale (a "purge"), such as those of a removed pod, and collect traffic statistics.
  */
 #include "io/netlink/netlink.h"
 
@@ -284,154 +283,6 @@ void conntrack_top_users(struct prefix range, struct prefix48 prefix6,
 	free(census.entries);
 }
 
-/* ---- adjusting the entries of flows on the eBPF fast path */
-
-bool conntrack_tuple_eq(const struct conntrack_tuple *a, const struct conntrack_tuple *b)
-{
-	return ip_eq(&a->ip, &b->ip) && ip_eq(&a->to_ip, &b->to_ip) && a->port == b->port &&
-	       a->to_port == b->to_port && a->protocol == b->protocol;
-}
-
-enum { REQUEST_WORDS = 64 };
-
-/* Builds a request about the conntrack entry with this tuple. We always send it as CTA_TUPLE_ORIG,
- * because the kernel finds the entry even if the tuple is that of the reply direction. */
-static struct nlmsghdr *request_for(uint32_t buffer[static REQUEST_WORDS], uint16_t type,
-				    const struct conntrack_tuple *tuple)
-{
-	struct nlmsghdr *request =
-		netlink_request(buffer, CTNETLINK | type, sizeof(struct nfgenmsg));
-	struct nlattr *whole = mnl_attr_nest_start(request, CTA_TUPLE_ORIG);
-	struct nlattr *part = mnl_attr_nest_start(request, CTA_TUPLE_IP);
-	bool six = tuple->ip.len == 16;
-
-	attr_put_ip(request, six ? CTA_IP_V6_SRC : CTA_IP_V4_SRC, &tuple->ip);
-	attr_put_ip(request, six ? CTA_IP_V6_DST : CTA_IP_V4_DST, &tuple->to_ip);
-	mnl_attr_nest_end(request, part);
-	part = mnl_attr_nest_start(request, CTA_TUPLE_PROTO);
-	mnl_attr_put_u8(request, CTA_PROTO_NUM, tuple->protocol);
-	mnl_attr_put_u16(request, CTA_PROTO_SRC_PORT, htobe16(tuple->port));
-	mnl_attr_put_u16(request, CTA_PROTO_DST_PORT, htobe16(tuple->to_port));
-	mnl_attr_nest_end(request, part);
-	mnl_attr_nest_end(request, whole);
-	return set_family(six ? AF_INET6 : AF_INET, request);
-}
-
-static enum conntrack_phase decode_phase(const struct nlattr *info)
-{
-	const struct nlattr *protocols[CTA_PROTOINFO_MAX + 1], *tcp[CTA_PROTOINFO_TCP_MAX + 1];
-	uint8_t state;
-
-	attr_nested(info, protocols, CTA_PROTOINFO_MAX + 1);
-	attr_nested(protocols[CTA_PROTOINFO_TCP], tcp, CTA_PROTOINFO_TCP_MAX + 1);
-	state = attr_u8(tcp[CTA_PROTOINFO_TCP_STATE], TCP_CONNTRACK_ESTABLISHED);
-	if (state == TCP_CONNTRACK_ESTABLISHED)
-		return CONNTRACK_RUNNING;
-	return state == TCP_CONNTRACK_CLOSE ? CONNTRACK_RESET : CONNTRACK_IN_HANDSHAKE;
-}
-
-struct search {
-	const struct conntrack_tuple *tuple;
-	struct conntrack_entry *found;
-};
-
-static void decode_entry(void *arg, const struct nlmsghdr *message)
-{
-	const struct search *search = arg;
-	const struct nlattr *attrs[CTA_MAX + 1];
-	struct conntrack_tuple client, server;
-	uint32_t status;
-	bool is_ipvs;
-
-	attr_table(message, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
-	client = decode_tuple(attrs[CTA_TUPLE_ORIG]);
-	server = decode_tuple(attrs[CTA_TUPLE_REPLY]);
-	status = attr_be32(attrs[CTA_STATUS], 0);
-	is_ipvs = !ip_eq(&client.to_ip, &server.ip) && !(status & IPS_DST_NAT);
-	*search->found = (struct conntrack_entry){
-		.back = conntrack_tuple_eq(search->tuple, &client) ? server : client,
-		.phase = decode_phase(attrs[CTA_PROTOINFO]),
-		.is_answered = status & IPS_SEEN_REPLY,
-		.needs_each_packet = is_ipvs || attrs[CTA_HELP] ||
-				     (status & (IPS_SEQ_ADJUST | IPS_OFFLOAD)),
-	};
-}
-
-int conntrack_find(struct netlink *nl, const struct conntrack_tuple *tuple,
-		   struct conntrack_entry *ret)
-{
-	uint32_t buffer[REQUEST_WORDS] = { 0 };
-
-	*ret = (struct conntrack_entry){ 0 };
-	return netlink_ask(nl, request_for(buffer, IPCTNL_MSG_CT_GET, tuple), decode_entry,
-			   &(struct search){ tuple, ret }, NULL);
-}
-
-/*
- * Disables TCP window checks for a flow whose packets will bypass conntrack. Conntrack's sequence
- * numbers fall behind, so it would treat the next packet that it does see as invalid.
- *
- * We also clear two flags that packets outside the window would never update. A stale
- * DATA_UNACKNOWLEDGED would permanently reduce the timeout to five minutes. MAXACK_SET makes
- * conntrack compare a RST with the last ACK that it saw, which fails after a further 2 GiB.
- */
-int conntrack_loosen(struct netlink *nl, const struct conntrack_tuple *tuple, uint32_t timeout_s)
-{
-	enum { CLEARED = IP_CT_TCP_FLAG_DATA_UNACKNOWLEDGED | IP_CT_TCP_FLAG_MAXACK_SET };
-	struct nf_ct_tcp_flags flags = { IP_CT_TCP_FLAG_BE_LIBERAL,
-					 IP_CT_TCP_FLAG_BE_LIBERAL | CLEARED };
-	uint32_t buffer[REQUEST_WORDS] = { 0 };
-	struct nlmsghdr *request = request_for(buffer, IPCTNL_MSG_CT_NEW, tuple);
-	struct nlattr *info = mnl_attr_nest_start(request, CTA_PROTOINFO); /* ignored for UDP */
-	struct nlattr *tcp = mnl_attr_nest_start(request, CTA_PROTOINFO_TCP);
-
-	mnl_attr_put(request, CTA_PROTOINFO_TCP_FLAGS_ORIGINAL, sizeof(flags), &flags);
-	mnl_attr_put(request, CTA_PROTOINFO_TCP_FLAGS_REPLY, sizeof(flags), &flags);
-	mnl_attr_nest_end(request, tcp);
-	mnl_attr_nest_end(request, info);
-	if (timeout_s != CONNTRACK_SAME_TIMEOUT)
-		attr_put_be32(request, CTA_TIMEOUT, timeout_s);
-	return netlink_ask(nl, request, NULL, NULL, NULL);
-}
-
-int conntrack_assure(struct netlink *nl, const struct conntrack_tuple *tuple)
-{
-	uint32_t buffer[REQUEST_WORDS] = { 0 };
-	struct nlmsghdr *request = request_for(buffer, IPCTNL_MSG_CT_NEW, tuple);
-
-	attr_put_be32(request, CTA_STATUS, IPS_CONFIRMED | IPS_SEEN_REPLY | IPS_ASSURED);
-	return netlink_ask(nl, request, NULL, NULL, NULL);
-}
-
-struct loosening {
-	struct netlink *nl;
-	struct prefix range;
-	struct prefix48 prefix6;
-};
-
-static void loosen_entry(void *arg, const struct nlmsghdr *message)
-{
-	const struct loosening *all = arg;
-	const struct nlattr *attrs[CTA_MAX + 1];
-	struct conntrack_tuple client, server;
-
-	attr_table(message, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
-	client = decode_tuple(attrs[CTA_TUPLE_ORIG]);
-	server = decode_tuple(attrs[CTA_TUPLE_REPLY]);
-	if (client.protocol == PROTOCOL_TCP &&
-	    decode_phase(attrs[CTA_PROTOINFO]) == CONNTRACK_RUNNING &&
-	    prefix_has(all->range, ip4_of(client.ip, all->prefix6)) &&
-	    prefix_has(all->range, ip4_of(server.ip, all->prefix6)))
-		(void)conntrack_loosen(all->nl, &client, CONNTRACK_SAME_TIMEOUT);
-}
-
-int conntrack_loosen_all(struct netlink *nl, struct prefix range, struct prefix48 prefix6,
-			 struct err *err)
-{
-	return dump_flows(IPS_ASSURED, loosen_entry, &(struct loosening){ nl, range, prefix6 },
-			  err);
-}
-
 /* ---- listing established connections, for flow recording */
 
 enum { RUNNING_MAX = 32768, RUNNING_OF_POD_MAX = 1024, RUNNING_OF_OUTSIDE_MAX = 2048 };
@@ -470,6 +321,17 @@ static bool has_room_for(struct running *search, const struct ip *client)
 	return false;
 }
 
+/* UDP has no state, and counts as established. */
+static bool is_established(const struct nlattr *info)
+{
+	const struct nlattr *protocols[CTA_PROTOINFO_MAX + 1], *tcp[CTA_PROTOINFO_TCP_MAX + 1];
+
+	attr_nested(info, protocols, CTA_PROTOINFO_MAX + 1);
+	attr_nested(protocols[CTA_PROTOINFO_TCP], tcp, CTA_PROTOINFO_TCP_MAX + 1);
+	return attr_u8(tcp[CTA_PROTOINFO_TCP_STATE], TCP_CONNTRACK_ESTABLISHED) ==
+	       TCP_CONNTRACK_ESTABLISHED;
+}
+
 static void decode_running(void *arg, const struct nlmsghdr *entry)
 {
 	struct running *search = arg;
@@ -481,7 +343,7 @@ static void decode_running(void *arg, const struct nlmsghdr *entry)
 
 	attr_table(entry, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
 	if (!(attr_be32(attrs[CTA_STATUS], 0) & IPS_SEEN_REPLY) ||
-	    decode_phase(attrs[CTA_PROTOINFO]) != CONNTRACK_RUNNING)
+	    !is_established(attrs[CTA_PROTOINFO]))
 		return;
 	server = decode_tuple(attrs[CTA_TUPLE_REPLY]);
 	flow = (struct flow){ decode_tuple(attrs[CTA_TUPLE_ORIG]).ip, server.ip, server.protocol,

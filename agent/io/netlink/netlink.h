@@ -702,39 +702,6 @@ struct conntrack_tuple {
 	uint8_t protocol;
 };
 
-bool conntrack_tuple_eq(const struct conntrack_tuple *a, const struct conntrack_tuple *b);
-
-struct conntrack_entry {
-	struct conntrack_tuple back; /* the tuple of the opposite direction */
-	enum conntrack_phase {
-		CONNTRACK_IN_HANDSHAKE, /* TCP is opening or closing the connection */
-		CONNTRACK_RUNNING,      /* established TCP, or any UDP flow */
-		CONNTRACK_RESET,
-	} phase;
-	bool is_answered;
-	/* IPVS, a conntrack helper, a SYN proxy or another program's flowtable has to process every
-	 * packet of this flow. The flow must therefore stay off the fast path, which bypasses
-	 * them. */
-	bool needs_each_packet;
-};
-
-/* conntrack_find(), conntrack_loosen() and conntrack_assure() return 0 or a negative errno. -ENOENT
- * means that conntrack zone 0 has no such entry. */
-int conntrack_find(struct netlink *nl, const struct conntrack_tuple *tuple,
-		   struct conntrack_entry *ret);
-/* Makes an entry accept packets outside the TCP window, and sets its timeout. Flows on the eBPF
- * fast path need both, because conntrack does not see their packets and cannot keep the entry
- * current. */
-enum { CONNTRACK_SAME_TIMEOUT = 0 };
-int conntrack_loosen(struct netlink *nl, const struct conntrack_tuple *tuple, uint32_t timeout_s);
-/* Marks an entry as assured, so that the kernel does not evict it when the table is full. */
-int conntrack_assure(struct netlink *nl, const struct conntrack_tuple *tuple);
-/* Turns off conntrack's TCP window check for every established connection between pods. We need
- * this when removing a previous agent's eBPF fast path: conntrack has missed the packets that took
- * that path, and would consider later ones invalid. Reads the whole conntrack table. */
-int conntrack_loosen_all(struct netlink *nl, struct prefix range, struct prefix48 prefix6,
-			 struct err *err);
-
 /* ---- facts about the host (host.c, host_range.c) */
 
 /*

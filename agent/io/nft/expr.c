@@ -428,6 +428,53 @@ void nft_match_meta_u32(struct nftnl_rule *rule, uint32_t key, uint32_t op, uint
 	nft_compare(rule, op, &value, sizeof(value));
 }
 
+void nft_set_mark(struct nftnl_rule *rule, uint32_t mark)
+{
+	struct nftnl_expr *expr;
+
+	nft_load_constant(rule, &mark, sizeof(mark));
+	expr = nft_add_expr(rule, "meta");
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_META_KEY, NFT_META_MARK);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_META_SREG, NFT_REG_1);
+}
+
+void nft_match_ct_mark(struct nftnl_rule *rule, uint32_t mark)
+{
+	nft_load_ct(rule, NFT_CT_MARK, NFT_REG_1);
+	nft_compare(rule, NFT_CMP_EQ, &mark, sizeof(mark));
+}
+
+void nft_set_ct_mark(struct nftnl_rule *rule, uint32_t mark)
+{
+	struct nftnl_expr *expr;
+
+	nft_load_constant(rule, &mark, sizeof(mark));
+	expr = nft_add_expr(rule, "ct");
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_KEY, NFT_CT_MARK);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_SREG, NFT_REG_1);
+}
+
+void nft_flip_tcp_numbers(struct nftnl_rule *rule)
+{
+	enum { SEQ = 4, ACK = 8, TCP_CHECKSUM = 16 };
+	const uint32_t all = UINT32_MAX, highest = htonl(UINT32_C(1) << 31);
+
+	for (uint32_t field = SEQ; field <= ACK; field += ACK - SEQ) {
+		struct nftnl_expr *expr;
+
+		nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, field, 4, NFT_REG_1);
+		nftnl_expr_set_u32(nft_mask(rule, NFT_REG_1, &all, 4), NFTNL_EXPR_BITWISE_XOR,
+				   highest);
+		expr = nft_add_expr(rule, "payload");
+		nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_SREG, NFT_REG_1);
+		nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_BASE, NFT_PAYLOAD_TRANSPORT_HEADER);
+		nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_OFFSET, field);
+		nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_LEN, 4);
+		nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_CSUM_TYPE, NFT_PAYLOAD_CSUM_INET);
+		nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_CSUM_OFFSET, TCP_CHECKSUM);
+	}
+}
+
 void nft_match_marked(struct nftnl_rule *rule)
 {
 	uint32_t bit = 0x4000; /* kube-proxy's "masquerade this packet" mark, in all its modes */

@@ -52,6 +52,7 @@ enum {
 	RELAYING = 1 << 20,
 	NOTING_FLOWS = 1 << 21,
 	GATEWAY = 1 << 22, /* this node is the gateway of a route to an outside network */
+	FAST_PATH = 1 << 23,
 };
 
 bool ruleset_holds(const struct ruleset_settings *settings, unsigned when)
@@ -76,6 +77,7 @@ bool ruleset_holds(const struct ruleset_settings *settings, unsigned when)
 	now |= settings->is_gateway ? GATEWAY : 0;
 	now |= config->allow_overlap ? OVERLAP : 0;
 	now |= !settings->is_router ? NOT_A_ROUTER : 0;
+	now |= settings->is_tolerant && features_suit_ebpf(settings->lacks) ? FAST_PATH : 0;
 	return (now & when) == when;
 }
 
@@ -218,6 +220,8 @@ const struct ruleset_chain_kind nft_chains[] = {
 	{ "policy_input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER + 1, POLICY },
 	{ "prerouting", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_RAW_BEFORE_DEFRAG, ALWAYS },
 	{ "relay_wg", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_RAW, RELAYING },
+	{ "before_conntrack", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_CONNTRACK - 1, FAST_PATH },
+	{ "after_conntrack", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_CONNTRACK + 1, FAST_PATH },
 	{ "host_ports_prerouting", "nat", NF_INET_PRE_ROUTING, NF_IP_PRI_NAT_DST + 10,
 	  HOST_PORTS | NAT },
 	{ "host_ports_output", "nat", NF_INET_LOCAL_OUT, NF_IP_PRI_NAT_DST + 10, HOST_PORTS | NAT },
@@ -323,6 +327,7 @@ enum keyword {
 	/* The destination is one of Weft's ports; this match is slow, so put it last. */
 	TO_WEFT_PORT,
 	TCP_SYN,
+	TCP_WITH, /* TCP with all of the given flags */
 	NEIGHBOUR_DISCOVERY,
 	ANY_DISCOVERY, /* neighbour discovery, router discovery or a redirect */
 	/* The packet is not a fragment. This must follow a match of UNDERLAY_IP, which checks the
@@ -334,13 +339,17 @@ enum keyword {
 	 * behind it. */
 	ROUTE_MARK,
 	/* Conntrack matches. A sender can choose to have no conntrack entry, by making its packet
-	 * invalid, and then only CT_UNKNOWN matches, whatever NOT says. So never make a drop depend
-	 * on these: exempt in one rule, and drop in the next (test/unit/io/ruleset/drops.c). */
+	 * invalid, and then only CT_UNKNOWN and CT_NONE match, whatever NOT says. So never make a
+	 * drop depend on these: exempt in one rule, and drop in the next
+	 * (test/unit/io/ruleset/drops.c). */
 	CT_STATUS,
 	CT_STATE,
 	CT_DIRECTION,
 	CT_UNKNOWN, /* the packet's conntrack state is neither established nor related */
 	CT_UNTRACKED,
+	CT_NONE,           /* the packet is invalid or untracked */
+	CT_NEEDS_EACH_ONE, /* a helper or a SYN proxy must see every packet of the flow */
+	CT_MISLED,         /* MISLEAD has applied to the connection */
 	/* Statements. */
 	ACCEPT,
 	RETURN,
@@ -358,6 +367,11 @@ enum keyword {
 	KEEP_SOURCE,  /* SNAT to the packet's own source, so that no later rule can change it */
 	DNAT_HOST_PORT,
 	DNAT_TO_WEFT_DNS, /* takes OVERLAY_IP or LOOPBACK as the new destination */
+	/* Statements for the fast path. */
+	KEEP_SLOW,   /* gives the packet a mark, unless it has one */
+	MISLEAD,     /* moves TCP's numbers by 2 GiB; doing it twice restores them */
+	NOTE_MISLED, /* gives the connection a mark, unless it has one */
+	FORGET_MISLED,
 	/* Statements for relays and probes. REFLECT, RESTORE_PROBE_PORT and SET_... edit each
 	 * packet's header directly. Unlike NAT, they keep no state in conntrack. */
 	COUNT_RELAYED,
@@ -473,6 +487,15 @@ static const struct row {
 	{ "relay_wg", "WireGuard between two other nodes", ALWAYS,
 	  { { UDP_SPORT, WG }, { IIF, OVERLAY }, { DADDR, OVERLAY_IP }, { SET_RELAY_TARGET },
 	    { SET_DPORT, WG }, { NOTRACK }, { COUNT_RELAYED } } },
+
+	/* Conntrack draws wrong conclusions from the few packets that the fast path leaves to it.
+	 * Once it has seen a SYN-ACK with wrong numbers, it finds all packets out of its window,
+	 * and draws none (docs/internals/ebpf.md). The two rules must match the same packets. */
+	{ "before_conntrack", "hide the numbers of a connection between pods", FAST_PATH | DUAL,
+	  { { TCP_WITH, TH_SYN | TH_ACK }, { SADDR, RANGE }, { DADDR, RANGE }, { MISLEAD } } },
+	{ "after_conntrack", "restore them", FAST_PATH | DUAL,
+	  { { TCP_WITH, TH_SYN | TH_ACK }, { SADDR, RANGE }, { DADDR, RANGE }, { MISLEAD },
+	    { NOTE_MISLED } } },
 
 	/* A member's source address proves nothing on a link where anybody can write it, such as a
 	 * public link or Docker's bridge. Before reassembly, fragments could hide the port. */
@@ -663,6 +686,21 @@ static const struct row {
 	{ "forward", "an error about a packet between pods", DUAL,
 	  { { ICMP }, { CT_STATE, IP_CT_RELATED }, { QUOTES_RANGE }, { DADDR, RANGE },
 	    { IIF, OVERLAY, NOT }, { GOTO, .chain = "outside_to_range" } } },
+
+	/* The fast path repeats what the kernel did with a packet, unless that has a mark. A packet
+	 * without a conntrack entry has missed NAT, and would teach it to skip NAT too. */
+	{ "forward", "no example for the fast path", FAST_PATH | DUAL,
+	  { { CT_NONE }, { DADDR, RANGE }, { KEEP_SLOW } } },
+	{ "forward", "conntrack needs each packet", FAST_PATH | DUAL,
+	  { { CT_NEEDS_EACH_ONE }, { DADDR, RANGE }, { KEEP_SLOW } } },
+	/* If conntrack missed the last ACK, it would take a new connection with the same ports for
+	 * the end of this one. */
+	{ "forward", "conntrack must see a connection close", FAST_PATH,
+	  { { TCP_WITH, TH_FIN }, { CT_MISLED }, { FORGET_MISLED } } },
+	{ "forward", "conntrack may miss packets", FAST_PATH,
+	  { { CT_MISLED }, { ACCEPT } } },
+	{ "forward", "conntrack follows the sequence numbers", FAST_PATH | DUAL,
+	  { { TCP_WITH, TH_ACK }, { DADDR, RANGE }, { KEEP_SLOW } } },
 
 	/*
 	 * Weft forwards only its own traffic. A local pod may open any flow. Other new flows are
@@ -1236,6 +1274,14 @@ static void match_icmp(struct builder *b, enum keyword keyword)
 	nft_compare(b->rule, IS, &(uint8_t){ b->six ? ICMP6_ECHO_REQUEST : ECHO_REQUEST }, 1);
 }
 
+static void match_tcp_flags(struct nftnl_rule *rule, const struct step *step)
+{
+	if (step->keyword == TCP_SYN)
+		nft_match_tcp_flags(rule, TH_SYN | TH_RST, IS, TH_SYN);
+	else
+		nft_match_tcp_flags(rule, step->operand, IS, step->operand);
+}
+
 static void add_protocol_match(struct builder *b, const struct step *step)
 {
 	const struct ruleset_settings *settings = b->settings;
@@ -1290,7 +1336,8 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 		nft_look_up(rule, nft_sets[NFT_WEFT_PORTS].name, false);
 		break;
 	case TCP_SYN:
-		nft_match_tcp_flags(rule, TH_SYN | TH_RST, IS, TH_SYN);
+	case TCP_WITH:
+		match_tcp_flags(rule, step);
 		break;
 	case NEIGHBOUR_DISCOVERY:
 		nft_match_icmp6(rule, ND_NEIGHBOR_SOLICIT, ND_NEIGHBOR_ADVERT);
@@ -1316,8 +1363,7 @@ static void add_mark_match(struct nftnl_rule *rule, const struct step *step)
 
 static void add_conntrack_match(struct nftnl_rule *rule, const struct step *step)
 {
-	uint32_t unknown = NF_CT_STATE_BIT(IP_CT_NEW) | NF_CT_STATE_INVALID_BIT |
-			   NF_CT_STATE_UNTRACKED_BIT;
+	uint32_t none = NF_CT_STATE_INVALID_BIT | NF_CT_STATE_UNTRACKED_BIT;
 
 	switch (step->keyword) {
 	case CT_STATUS:
@@ -1331,10 +1377,19 @@ static void add_conntrack_match(struct nftnl_rule *rule, const struct step *step
 		nft_match_direction(rule, step->operand);
 		break;
 	case CT_UNKNOWN:
-		nft_match_ct_bits(rule, NFT_CT_STATE, unknown, true);
+		nft_match_ct_bits(rule, NFT_CT_STATE, none | NF_CT_STATE_BIT(IP_CT_NEW), true);
 		break;
 	case CT_UNTRACKED:
 		nft_match_ct_bits(rule, NFT_CT_STATE, NF_CT_STATE_UNTRACKED_BIT, true);
+		break;
+	case CT_MISLED:
+		nft_match_ct_mark(rule, MARK_MISLED);
+		break;
+	case CT_NONE:
+		nft_match_ct_bits(rule, NFT_CT_STATE, none, true);
+		break;
+	case CT_NEEDS_EACH_ONE:
+		nft_match_ct_bits(rule, NFT_CT_STATUS, IPS_HELPER | IPS_SEQ_ADJUST, true);
 		break;
 	default:
 		assert(false && "not a match of conntrack");
@@ -1373,6 +1428,28 @@ static void reflect_probe(struct builder *b)
 	nft_rewrite(b->rule, DPORT, false);
 	nft_load_constant(b->rule, &(uint16_t){ htons(port_of(b, PROBES)) }, 2);
 	nft_rewrite(b->rule, SPORT, false);
+}
+
+static void add_fast_path_statement(struct nftnl_rule *rule, const struct step *step)
+{
+	switch (step->keyword) {
+	case MISLEAD:
+		nft_flip_tcp_numbers(rule);
+		break;
+	case NOTE_MISLED:
+		nft_match_ct_mark(rule, 0);
+		nft_set_ct_mark(rule, MARK_MISLED);
+		break;
+	case FORGET_MISLED:
+		nft_set_ct_mark(rule, 0);
+		break;
+	case KEEP_SLOW:
+		nft_match_meta_u32(rule, NFT_META_MARK, IS, 0);
+		nft_set_mark(rule, MARK_KEEP_SLOW);
+		break;
+	default:
+		assert(false && "not a statement for the fast path");
+	}
 }
 
 static void add_statement(struct builder *b, const struct step *step)
@@ -1515,8 +1592,10 @@ static void visit_row(const struct row *row, struct builder b, nft_rule_visit vi
 			add_mark_match(b.rule, step);
 		else if (step->keyword < ACCEPT)
 			add_conntrack_match(b.rule, step);
-		else if (step->keyword < COUNT_RELAYED)
+		else if (step->keyword < KEEP_SLOW)
 			add_statement(&b, step);
+		else if (step->keyword < COUNT_RELAYED)
+			add_fast_path_statement(b.rule, step);
 		else
 			add_relay_statement(&b, step);
 	}

@@ -400,6 +400,26 @@ void ruleset_want_router(struct ruleset *ruleset, bool is_router)
 		follow_settings(ruleset);
 }
 
+void ruleset_want_tolerant(struct ruleset *ruleset, bool is_tolerant)
+{
+	bool was_tolerant = ruleset->settings.is_tolerant;
+
+	ruleset->settings.is_tolerant = is_tolerant;
+	if (is_tolerant != was_tolerant && ruleset->want.n > 0)
+		follow_settings(ruleset);
+}
+
+bool ruleset_is_ready_for_ebpf(const struct ruleset *ruleset)
+{
+	return ruleset->settings.is_tolerant && !ruleset_refuses_ebpf(ruleset) &&
+	       ruleset_items_find(&ruleset->have, NFT_ITEM_CHAIN, "after_conntrack");
+}
+
+bool ruleset_refuses_ebpf(const struct ruleset *ruleset)
+{
+	return !features_suit_ebpf(ruleset->settings.lacks);
+}
+
 void ruleset_want_ebpf(struct ruleset *ruleset, bool runs)
 {
 	ruleset->ebpf = runs;

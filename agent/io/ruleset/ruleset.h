@@ -156,6 +156,7 @@ struct ruleset_settings {
 	bool host_ports;  /* some pod has a hostPort; ruleset.c sets this */
 	bool is_gateway;  /* this node is the gateway of a route to an outside network */
 	bool is_router;   /* net.ipv4.ip_forward is on; ruleset.c sets this */
+	bool is_tolerant; /* conntrack's sysctls allow the fast path; ruleset.c sets this */
 	/* TABLE_LOCKED if other programs must be kept from changing the table, or else 0. ruleset.c
 	 * sets this. */
 	uint32_t table_flags;
@@ -296,6 +297,7 @@ bool ruleset_can_lock(struct netlink *nl);
 
 /* Describes what does not work without the missing features, and which modules to load. The text
  * is empty if there is nothing to report. */
+bool features_suit_ebpf(const bool lacks[NFT_PARTS]);
 void features_describe(const bool lacks[NFT_PARTS], struct hint *ret);
 
 /* ---- keeping the table up to date (ruleset.c) */
@@ -374,6 +376,12 @@ void ruleset_remember_opened(struct ruleset *ruleset, const char *dev);
 /* Sets whether the host is a router (net.ipv4.ip_forward). If it is not, devices on which we
  * enabled forwarding may forward only Weft's traffic. */
 void ruleset_want_router(struct ruleset *ruleset, bool is_router);
+/* Sets whether conntrack tolerates missed packets (`ebpf_sysctls`). The rules that the fast path
+ * relies on would break TCP between pods otherwise. */
+void ruleset_want_tolerant(struct ruleset *ruleset, bool is_tolerant);
+/* The first returns true once the kernel has those rules, and the second if it cannot have them. */
+bool ruleset_is_ready_for_ebpf(const struct ruleset *ruleset);
+bool ruleset_refuses_ebpf(const struct ruleset *ruleset);
 /* Sets whether the eBPF fast path runs. Only then does a change to the host's firewall need a pass,
  * after which the caller collects the doubts (ruleset_pop_doubts()). */
 void ruleset_want_ebpf(struct ruleset *ruleset, bool runs);

@@ -165,8 +165,14 @@ spec:
         terminationMessagePolicy: FallbackToLogsOnError
         volumeMounts:
         - {name: run, mountPath: /run/weft, readOnly: true}
+        - {name: netfilter, mountPath: /run/weft-netfilter}
       {{- end }}
       volumes:
+      {{- if eq .Values.fastPath "auto" }}
+      # For weft-fast only, which makes conntrack tolerate the packets that bypass it.
+      - name: netfilter
+        hostPath: {path: /proc/sys/net/netfilter}
+      {{- end }}
       # The agent's socket and the pods' records, in memory until the node reboots.
       - name: run
         hostPath: {path: /run/weft, type: DirectoryOrCreate}

@@ -122,6 +122,7 @@ spec:
         - {name: run, mountPath: /host/run}
         - {name: cni-conf, mountPath: /host/conf}
         - {name: cni-bin, mountPath: /host/bin}
+        - {name: netfilter, mountPath: /run/weft-netfilter}
       containers:
       - name: done
         {{- include "weft.image" . | nindent 8 }}
@@ -139,6 +140,9 @@ spec:
         volumeMounts:
         - {name: lib, mountPath: /host/lib, readOnly: true}
       volumes:
+      # To restore the sysctls that weft-fast has raised.
+      - name: netfilter
+        hostPath: {path: /proc/sys/net/netfilter}
       - name: lib
         hostPath: {path: /var/lib, type: Directory}
       - name: run

@@ -24,6 +24,11 @@ It needs Linux 6.1 or later, and the capabilities CAP_BPF, CAP_PERFMON,
 CAP_NET_ADMIN and CAP_DAC_OVERRIDE. If it exits or cannot load the programs, pod
 traffic continues without eBPF.
 
+Conntrack misses most packets on the fast path. So that it tolerates this,
+weft-fast raises two sysctls in _/proc/sys/net/netfilter_ for the whole host:
+nf_conntrack_tcp_be_liberal and nf_conntrack_tcp_timeout_max_retrans.
+*weftd --reset* restores them.
+
 # FLAGS
 
 *--socket* _FILE_

@@ -12,6 +12,7 @@ import pytest
 
 from wefttest import Cluster, traffic, wait_until
 from wefttest.agent import CONFINE, READY_S, WEFTD_UID
+from wefttest.ebpf import SYSCTLS
 from wefttest.layout import TOOLS
 from wefttest.screens import masked
 
@@ -32,6 +33,7 @@ def snapshot(node):
         "routes": node.run("ip", "-4", "route", "show", "table", "all"),
         "nftables": node.run("nft", "list", "ruleset"),
         "forwarding": {card: node.sysctl(f"net/ipv4/conf/{card}/forwarding") for card in cards},
+        "conntrack": [node.sysctl(name) for name in SYSCTLS],
         "files": files(node),
     }
 
@@ -84,7 +86,9 @@ def assert_all_pods_work(cluster):
 
 
 def as_screen(log):
-    """The routes depend on the blocks, which are random, and some files on the agent's timers."""
+    """The routes depend on the blocks, which are random, some files on the agent's timers, and
+    conntrack's sysctls on whether this machine runs eBPF."""
+    log = re.sub(r".* net\.netfilter\..*\n", "", log)
     return re.sub(r"\d+ (routes|files)", r"N \1", masked(log))
 
 

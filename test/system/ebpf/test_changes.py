@@ -56,6 +56,19 @@ def test_flows_follow_a_new_mac(scene):
     close(*flows)
 
 
+def test_flows_follow_a_new_mac_of_the_other_node(scene):
+    n1, n2 = scene.nodes
+    flow = connect(dials(scene.client, scene.far)[0])
+    wait_bypassing(scene.nodes, flow)
+    n2.ip("link set eth0 address 02:aa:00:00:00:02")
+    n1.ip(f"neigh replace {n2.address} dev eth0 lladdr 02:aa:00:00:00:02 nud reachable")
+    for node in scene.nodes:
+        node.agent.status()  # It has had its turn to read the notification.
+    echo(flow)
+    assert ebpf_flows.count_repeated(flow[0]) < 3, "packets go to the old MAC"
+    close(flow)
+
+
 def test_commits_of_kube_proxy_return_no_flow_to_the_kernel(scene):
     """An audit may return a flow at any time, so one undisturbed round counts."""
     def is_undisturbed():
@@ -65,7 +78,7 @@ def test_commits_of_kube_proxy_return_no_flow_to_the_kernel(scene):
             scene.client.node.nft("table ip kube-proxy { chain services { counter; }; }")
             echo(*flows)
         return counted(scene.nodes, "slow") == before
-    flows = carried_udp(scene.client, scene.far)
+    flows = [connect(dial) for dial in ebpf_flows.only_tcp(dials(scene.client, scene.far))]
     wait_until(is_undisturbed, WAIT_S, "flows staying on the fast path")
     close(*flows)
 

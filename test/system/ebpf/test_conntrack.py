@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What conntrack does with a connection of which it has missed packets. The design of the eBPF
-programs rests on these facts (docs/internals/ebpf.md). No part of Weft runs here."""
+"""What conntrack does with a connection of which it has missed packets, and why the fast path
+needs each of its two sysctls and a SYN-ACK with wrong numbers (docs/internals/ebpf.md).
+No part of Weft runs here."""
 
 import socket
 import struct
@@ -8,6 +9,7 @@ import struct
 import pytest
 
 from wefttest import Cluster, traffic
+from wefttest.ebpf import SYSCTLS
 from wefttest.ebpf_flows import counted, entries
 
 pytestmark = pytest.mark.slow
@@ -19,25 +21,25 @@ RULES = """table inet proxy {
     chain c { type filter hook output priority 0; ct state invalid counter name invalid; }
     chain sink { type filter hook prerouting priority raw; drop; }
 }"""
-HANDSHAKE = [(CLIENT, SYN, 0, 0), (SERVER, SYN | ACK, 0, 1), (CLIENT, ACK, 1, 1)]
-# The packets as (sender, flags, seq, ack), the number of invalid ones, and the entry afterwards.
-# Behind the handshake, 1,000 bytes have gone each way unseen.
-CASES = {
-    "syn_alone_is_not_enough": ([HANDSHAKE[0], (CLIENT, ACK, 1001, 1001)], 1, "SYN_SENT", 120),
-    "handshake_alone_is_not_enough": (
-        [*HANDSHAKE, (CLIENT, ACK, 1001, 1001), (SERVER, ACK, 1001, 1001)], 2, "ESTABLISHED",
-        432000),
-    "one_old_acknowledgement_closes_the_gap": (
-        [*HANDSHAKE, (CLIENT, FIN | ACK, 1001, 1), (SERVER, FIN | ACK, 1001, 1002),
-         (CLIENT, ACK, 1002, 1002)], 0, "TIME_WAIT", 120),
-    "unanswered_packet_cuts_the_timeout": (
-        [*HANDSHAKE, (CLIENT, ACK, 1001, 1)], 0, "ESTABLISHED", 300),
+DAYS = 432000
+LIBERAL, RETRANS = SYSCTLS
+# The packets behind the handshake as (sender, flags, seq, ack), and the entry's timeout after them.
+STORIES = {
+    "gap": ([(CLIENT, ACK, 1001, 1001), (SERVER, ACK, 1001, 1001)], DAYS),
+    "unseen_acknowledgement": ([(CLIENT, ACK, 1001, 1)], DAYS),
+    "retransmissions": ([(CLIENT, ACK, 1, 1)] * 5, DAYS),
+    "reset_by_client": ([(CLIENT, RST | ACK, 1001, 1001)], 10),
+    "reset_by_server": ([(SERVER, RST, 1001, 0)], 10),
+    "reset_after_3_gib": ([(CLIENT, RST, 3 << 30, 0)], 10),
+    "close": ([(CLIENT, FIN | ACK, 1001, 1001), (SERVER, FIN | ACK, 1001, 1002),
+               (CLIENT, ACK, 1002, 1002)], 120),
 }
+PORTS = iter(range(1000, 2000))
 
 
 @pytest.fixture(scope="module", params=[
     "this-kernel",
-    *(pytest.param(kernel, marks=[pytest.mark.search("variants"), pytest.mark.guest(kernel=kernel)])
+    *(pytest.param(kernel, marks=pytest.mark.guest(kernel=kernel))
       for kernel in ("6.1", "6.12"))])
 def node():
     with Cluster(1, start=False) as cluster:
@@ -45,13 +47,29 @@ def node():
         yield cluster.nodes[0]
 
 
-@pytest.mark.parametrize("name", CASES)
-def test_conntrack(node, name):
-    (packets, n_invalid, state, timeout), port = CASES[name], 1000 + list(CASES).index(name)
-    before, = counted([node], "invalid")
+def ends_well(node, story, without=None):
+    """Whether no packet is invalid, and the entry gets the timeout that it should."""
+    (packets, timeout), port = STORIES[story], next(PORTS)
+    for sysctl, (usual, ours) in SYSCTLS.items():
+        node.sysctl(sysctl, usual if sysctl == without else ours)
+    shift = 0 if without == "wrong numbers" else 1 << 31
+    handshake = [(CLIENT, SYN, 0, 0), (SERVER, SYN | ACK, shift, 1 + shift), (CLIENT, ACK, 1, 1)]
+    before = counted([node], "invalid")
     with traffic.new_socket(node, False, socket.SOCK_RAW, socket.IPPROTO_TCP) as raw:
-        for sender, flags, seq, ack in packets:
+        for sender, flags, seq, ack in handshake + packets:
             raw.sendto(struct.pack("!HHIIBBHI", *(9, port)[::sender], seq, ack, 0x50, flags, 64240,
                                    0), ("127.0.0.1", 0))
-    assert counted([node], "invalid") == [before + n_invalid]
-    assert entries(node)[port] == (state, pytest.approx(timeout, abs=30))
+    left = entries(node).get(port, ("", 0))[1]
+    return counted([node], "invalid") == before and timeout - 30 < left <= timeout
+
+
+@pytest.mark.parametrize("story", STORIES)
+def test_conntrack_tolerates(node, story):
+    assert ends_well(node, story)
+
+
+@pytest.mark.parametrize("without, story", [
+    (LIBERAL, "gap"), (RETRANS, "gap"), ("wrong numbers", "unseen_acknowledgement"),
+    ("wrong numbers", "reset_after_3_gib")])
+def test_nothing_can_be_left_out(node, without, story):
+    assert not ends_well(node, story, without)

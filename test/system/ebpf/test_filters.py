@@ -10,7 +10,7 @@ import pytest
 
 from wefttest import Cluster, NotYet, ebpf, traffic, wait_until
 from wefttest.agent import CONFINE, stopped
-from wefttest.ebpf import WAIT_S, Pair, on_tunnel
+from wefttest.ebpf import SYSCTLS, WAIT_S, Pair, on_tunnel
 from wefttest.ebpf_flows import is_stopped
 from wefttest.loader import programs
 
@@ -18,6 +18,8 @@ pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.25)]
 
 # Another program's: it matches nothing.
 FOREIGN = "filter add dev eth0 ingress prio 7 protocol ip u32 match ip dst 203.0.113.1 flowid :1"
+OFFER = struct.pack("II", 4, 0)
+USUAL, RAISED = map(list, zip(*SYSCTLS.values()))
 
 
 @pytest.fixture(scope="module")
@@ -60,12 +62,11 @@ def test_missing_capabilities_and_wrong_offers_are_named(loaders):
     wait_fast_path(node, "ebpf_not_permitted")
     assert "CAP_BPF, CAP_PERFMON" in loader.said()
     loader.stop()
-    for offer, fds in ((struct.pack("II", 99, 0), [0] * 7), (b"x", []), (struct.pack("II", 3, 0),
-                                                                         [0] * 40)):
+    for offer, fds in ((struct.pack("II", 99, 0), [0] * 7), (b"x", []), (OFFER, [0] * 40)):
         with socket.socket(socket.AF_UNIX) as liar:
             liar.connect(node.root("/run/weft/fast.sock"))
             socket.send_fds(liar, [offer], fds)
-            liar.send(b"more than an offer")
+            liar.send(b"more than an offer" * 2)
             assert select.select([liar], [], [], WAIT_S)[0], "the agent keeps a liar's connection"
     node.agent.wait_log("have different versions")
     assert programs(node, "eth0") == [], "filters after refused offers"
@@ -76,7 +77,7 @@ def test_empty_table_few_descriptors_and_another_user_do_no_harm(pods):
     path = node.root("/run/weft/fast.sock")
 
     def offer(sock):
-        socket.send_fds(sock, [struct.pack("II", 3, 0)], [empty.fileno()] * 7)
+        socket.send_fds(sock, [OFFER], [empty.fileno()] * 7)
 
     def assert_dropped(sock, what):
         assert select.select([sock], [], [], WAIT_S)[0], f"the agent keeps {what}"
@@ -84,7 +85,7 @@ def test_empty_table_few_descriptors_and_another_user_do_no_harm(pods):
             socket.socket(socket.AF_UNIX) as unlucky:
         liar.connect(path)
         offer(liar)
-        node.agent.wait_log("map the table of weft-fast")
+        node.agent.wait_log("map the memory of weft-fast")
         liar.close()
         used = set(map(int, os.listdir(f"/proc/{node.agent.pid}/fd")))
         limit = node.agent.limit_files(min(set(range(1000)) - used) + 1)
@@ -113,9 +114,34 @@ def wait_quiet(node, pair, what):
     wait_until(all_slow, WAIT_S, f"the end of eBPF {what}", poll_s=0.2)
 
 
+def read_sysctls(node):
+    return [int(node.run("cat", f"/proc/sys/{name}")) for name in SYSCTLS]
+
+
+def test_without_its_sysctls_there_is_no_ebpf(loaders):
+    loader, node = loaders[0], loaders[0].node
+    loader.start(prefix=("unshare", "-m", "sh", "-c",
+                         'mount -o remount,bind,ro /proc/sys/net/netfilter && exec "$@"', "sh"))
+    wait_fast_path(node, "ebpf_no_sysctls")
+    assert "cannot set net.netfilter.nf_conntrack_tcp_be_liberal" in loader.said()
+    assert programs(node, "eth0") == [] and read_sysctls(node) == USUAL
+    loader.stop()
+
+
 def test_filters_are_attached(loaders):
     for loader in loaders:
         loader.start().wait_attached()
+        assert read_sysctls(loader.node) == RAISED
+
+
+def test_lowered_sysctl_is_raised_again_and_stays_without_weft_fast(loaders):
+    loader, node = loaders[1], loaders[1].node
+    node.sysctl(next(iter(SYSCTLS)), 0)
+    wait_until(lambda: read_sysctls(node)[0], WAIT_S, "the sysctl", poll_s=0.2)
+    loader.stop()
+    ebpf.wait_detached(node)
+    assert read_sysctls(node) == RAISED
+    loader.start().wait_attached()
 
 
 def test_card_with_the_qdisc_ingress_is_used_once_that_is_gone(loaders):
@@ -193,9 +219,11 @@ def test_node_whose_packets_get_lost_falls_back(cluster):
     client, far = n1.add_pod("client"), n2.add_pod("far")
     cluster.underlay.nft("table bridge picky { chain c { type filter hook forward priority 0; "
                          "udp dport 6785 udp checksum 0 @th,312,8 6 drop; }; }")
-    ebpf.wait_open(client, far, nodes=[n1])
+    with Pair(client, far) as pair:  # A node tests eBPF only while that carries something.
+        for node in (n1, n2):
+            wait_until(lambda n=node: pair.echo() or n.agent.status()["kernel"]["fast_path"] ==
+                       "ebpf_failed", 3 * WAIT_S, f"{node.name} falling back", poll_s=0.5)
     ebpf.transfer(client, far, bytes(1 << 20))
-    wait_fast_path(n1, "ebpf_failed")
     n1.agent.wait_log("fails with eBPF, but works without it")
     assert programs(n1, "eth0") == []
 
@@ -262,10 +290,11 @@ def test_reset_removes_only_our_filters(loaders, pods):
     numbers = programs(node, "eth0") + programs(node, far.host_end)
     node.agent.kill()
     loader.kill()
-    assert [is_loaded(number) for number in numbers] == [True] * 3, "loaded programs"
+    assert [is_loaded(number) for number in numbers] == [True] * 4, "loaded programs"
     node.run(*CONFINE, "weftd", "--reset=force")
     wait_until(lambda: not any(map(is_loaded, numbers)) or NotYet("still loaded"), WAIT_S,
                "the programs going with a reset")
     assert "pref 7 u32" in node.run("tc", "filter", "show", "dev", "eth0", "ingress"), (
         "another program's filter is gone")
+    assert read_sysctls(node) == USUAL
     assert not os.path.exists(node.root("/run/weft")), "the reset leaves files"

@@ -16,7 +16,6 @@ from wefttest.ebpf_flows import (
     check_short_connections,
     close,
     connect,
-    echo,
     flood,
     never,
     services,
@@ -83,19 +82,12 @@ class TestSharedFlows:
         with never(scene.nodes, "invalid", "at the end"):
             abort(flow)
 
-    def test_many_queries_keep_no_flow_from_ebpf(self, scene):
-        flood(*scene.pods[:2], 100_000, 1)
-        flows = [connect(dial) for _ in range(5) for dial in carriable(*scene.pods)]
-        wait_bypassing(scene.nodes, *flows)
-        close(*flows)
-
-    def test_full_table_loses_no_flow_and_empties(self, scene):
+    def test_flows_outlive_a_flood_that_displaces_their_entries(self, scene):
         old = [connect(dial) for dial in carriable(*scene.pods)]
-        flood(*scene.pods[:2], 40_000, 8)
-        assert ebpf.metric(scene.client.node, "weft_ebpf_fallbacks_total")[0] > 1000
-        with never(scene.nodes, "invalid", "with a full table"):
+        wait_bypassing(scene.nodes, *old)
+        with never(scene.nodes, "invalid", "after a flood"):
+            flood(*scene.pods[:2], 100_000, 1)
             new = [connect(dial) for dial in carriable(*scene.pods)]
-            echo(*old, *new)
             wait_bypassing(scene.nodes, *old, *new)
             close(*old, *new)
 

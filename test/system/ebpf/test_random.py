@@ -15,7 +15,7 @@ from wefttest.dual import DualCluster
 pytestmark = [pytest.mark.ci, pytest.mark.cores(0.5)]
 
 FLOWS, ODD_PACKETS = 1000, 5
-HANDSHAKE, BEFORE_LEASE = 3, 10
+HANDSHAKE, BOTH_WAYS_KNOWN = 3, 10
 PACKETS = "weft_ebpf_packets_total"
 TCP, UDP = socket.IPPROTO_TCP, socket.IPPROTO_UDP
 FIN, SYN, RST, ACK = 1, 2, 4, 16
@@ -80,16 +80,14 @@ class Sender:
                                 pick(kind, 0x8100)) + packet, (target.node.address, 6785))
 
     def flow(self, number):
-        """The odd packets meet a young connection, or after a pause a flow with a lease."""
+        """The odd packets meet a new connection, or one with an entry for each direction."""
         ends, six = self.random.sample(self.pods, 2), self.random.random() < 0.5
         protocol = self.random.choice((TCP, UDP))
         client, server = (pod.address6 if six else pod.address for pod in ends)
-        called, sound = server, self.random.choice((HANDSHAKE, BEFORE_LEASE))
+        called, sound = server, self.random.choice((HANDSHAKE, BOTH_WAYS_KNOWN))
         if ends[1] is self.pods[0] and self.random.random() < 0.5:
             called = ebpf.SERVICE6 if six else ebpf.SERVICE
         for i in range(sound + ODD_PACKETS):
-            if i == sound == BEFORE_LEASE:
-                yield
             self.odds = 0.05 if i >= sound else 0
             back = i == 1 or i >= HANDSHAKE and self.random.random() < 0.5
             flags = (SYN, SYN | ACK, ACK)[min(i, 2)]
@@ -112,13 +110,8 @@ def received(cluster, pods, seed):
                 sock.setsockopt(socket.IPPROTO_IPV6, option, 1)
     sender, found = Sender(cluster, pods, seed), set()
     with ebpf.one_processor():
-        flows = [sender.flow(number) for number in range(FLOWS)]
-        for flow in flows:
-            next(flow, None)
-        for node in cluster.nodes:
-            node.agent.status()  # It has had its turn to grant leases.
-        for flow in flows:
-            next(flow, None)
+        for number in range(FLOWS):
+            sender.flow(number)
     while ready := select.select(socks, [], [], 0.3)[0]:
         for sock in ready:
             data, fields, _, source = sock.recvmsg(2048, 64)

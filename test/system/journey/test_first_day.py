@@ -37,7 +37,7 @@ def resident_kib(smaps):
 
 
 def test_ebpf_runs_and_all_of_weft_takes_13_mib(cluster):
-    """The eBPF tables are resident in weftd."""
+    """The cache of the eBPF programs, 6 MiB in the kernel, comes on top."""
     host = cluster[0]
     assert json.loads(host.type("weftctl status -o json"))["kernel"]["fast_path"] == "ebpf"
     kib = resident_kib(host.type("for pid in $(pgrep '^weft'); do cat /proc/$pid/smaps; done"))

@@ -146,7 +146,8 @@ def test_refusal_is_logged_explained_and_counted(kube, app, service):
         reason = node.weftctl_json("policy", "explain", *flow, code=3)["ingress"]
         assert reason["policies"] == [f"{NAMESPACE}/{name}" for name in isolating]
     send(stranger, 19)
-    send(app["steady"], 7)
+    for _ in range(7):  # The fast path would carry the later packets of one flow.
+        send(app["steady"], 1)
     want = {"all": 20, ("db-allowed", "allowed"): 7,
             **{(name, "refused"): 20 for name in isolating}}
     wait_until(lambda: (gain := counters(db.node) - before) == want or NotYet(f"{gain}"), 60,

@@ -151,7 +151,7 @@ def wait_well(kube):
 def wait_ebpf(kube, is_attached):
     def all_agree():
         found = [len(ebpf.programs(node, "eth0")) for node in kube.nodes]
-        return set(found) == {int(is_attached)} or NotYet(f"programs: {found}")
+        return set(found) == {2 if is_attached else 0} or NotYet(f"programs: {found}")
     wait_until(all_agree, WAIT_S, f"eBPF on each underlay: {is_attached}")
 
 

@@ -3,10 +3,11 @@
  * Puts one kind of load on the path between two network namespaces, and prints how much got through
  * in a second: bytes, round trips, packets or connections. test/bench/dataplane calls it.
  *
- *   load KIND CLIENT_NETNS SERVER_NETNS ADDRESS MILLISECONDS [cpu]
+ *   load KIND CLIENT_NETNS SERVER_NETNS ADDRESS MILLISECONDS [cpu [PID...]]
  *
  * ADDRESS is the server's, or that of a Service which leads there.
- * With "cpu" it is a second of the ends' CPU time, which other programs hardly disturb.
+ * With "cpu" it is a second of CPU time, which other programs hardly disturb: that of the ends, and
+ * of the network's own processes, which are given by their ids.
  * Each end is a process that is pinned to a CPU and counts in shared memory. The two ends of a
  * round trip share one CPU: waking another takes ten times as long as the path, in a virtual
  * machine. TCP uses cubic, whatever the host's default is.
@@ -31,8 +32,11 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { ENDS_MAX = 8, CHUNK = 128 << 10, PACKET = 64, BURST = 64, WARM_UP_PARTS = 5, LIMIT_S = 30 };
+enum { ENDS_MAX = 8, CHUNK = 128 << 10, PACKET = 64, BURST = 64, WARM_UP_PARTS = 5, LIMIT_S = 90 };
 enum { POOL = 1000, POOL_ROUNDS = 3 };
+/* On a quiet connection, every second request finds an entry of the fast path that has expired. */
+enum { QUIET_POOL = 10000, QUIET_ROUNDS = 2, QUIET_S = 6 };
+enum { SCANNERS = 2, SCANNED_PORTS = 50000 };
 
 struct load {
 	int client_netns, server_netns;
@@ -43,9 +47,11 @@ struct load {
 	pid_t ends[ENDS_MAX];
 	int n_ends;
 	bool by_cpu;
-	int reader;        /* of datagrams */
-	int pool[2][POOL]; /* the clients' ends, and the servers' */
-	int least;         /* a run and its warm-up each last for more than this count */
+	char **agents;        /* their process ids, ended by NULL */
+	int reader;           /* of datagrams */
+	int pool[QUIET_POOL]; /* each end has its own copy */
+	int n_pool;
+	int least; /* a run and its warm-up each last for at least this count */
 };
 
 typedef void (*end_work)(struct load *load, int fd);
@@ -203,10 +209,45 @@ static void accept_and_finish(struct load *load, int listener)
 	close(fd);
 }
 
-static void use_pool(struct load *load, int side)
+static void serve_pool(struct load *load, int listener)
 {
-	for (int i = 0; i < POOL; i++)
-		(side ? answer_once : ask_once)(load, load->pool[side][i]);
+	for (int i = 0; i < load->n_pool; i++)
+		load->pool[i] = (int)must(accept(listener, NULL, NULL), "accept");
+	for (int i = 0;; i = (i + 1) % load->n_pool)
+		answer_once(load, load->pool[i]);
+}
+
+static void use_pool(struct load *load, int fd)
+{
+	(void)fd;
+	for (int i = 0; i < load->n_pool; i++)
+		ask_once(load, load->pool[i]);
+}
+
+static void use_pool_and_rest(struct load *load, int fd)
+{
+	struct timespec next;
+
+	clock_gettime(CLOCK_MONOTONIC, &next);
+	next.tv_sec += QUIET_S;
+	use_pool(load, fd);
+	clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &next, NULL); /* weft-tidy: the load */
+}
+
+/* Each packet belongs to another flow, and there are more flows than a fast path can remember. */
+static void scan_ports(struct load *load, int fd)
+{
+	struct sockaddr_in to = load->server;
+
+	for (int port = 1; port <= SCANNED_PORTS; port++) {
+		to.sin_port = htons((uint16_t)port);
+		for (int i = 0; i < SCANNERS; i++)
+			must(sendto(load->pool[i], chunk, PACKET, 0, (struct sockaddr *)&to,
+				    sizeof(to)),
+			     "sendto");
+		*load->done += SCANNERS;
+	}
+	(void)fd;
 }
 
 static void send_packets(struct load *load, int fd)
@@ -245,18 +286,29 @@ static void start_round_trips(struct load *load)
 	start_end(load, answer_once, (int)must(accept(listener, NULL, NULL), "accept"), 0);
 }
 
-static void start_pool(struct load *load)
+static void start_pool(struct load *load, int n, int rounds, end_work client)
 {
 	int listener = open_server(load, SOCK_STREAM);
+	rlim_t files = (rlim_t)n + 100;
 
-	must(setrlimit(RLIMIT_NOFILE, &(struct rlimit){ 3 * POOL, 3 * POOL }), "setrlimit");
-	for (int i = 0; i < POOL; i++) {
-		load->pool[0][i] = open_client(load, SOCK_STREAM);
-		load->pool[1][i] = (int)must(accept(listener, NULL, NULL), "accept");
-	}
-	load->least = POOL_ROUNDS * POOL;
-	for (int side = 0; side < 2; side++)
-		start_end(load, use_pool, side, 0);
+	must(setrlimit(RLIMIT_NOFILE, &(struct rlimit){ files, files }), "setrlimit");
+	must(listen(listener, n), "listen");
+	load->n_pool = n;
+	load->least = rounds * n;
+	start_end(load, serve_pool, listener, 0);
+	for (int i = 0; i < n; i++)
+		load->pool[i] = open_client(load, SOCK_STREAM);
+	start_end(load, client, -1, 0);
+}
+
+/* The warm-up creates conntrack's entries, whose cost would hide that of a fast path. */
+static void start_scan(struct load *load)
+{
+	must(setns(load->client_netns, CLONE_NEWNET), "setns");
+	for (int i = 0; i < SCANNERS; i++)
+		load->pool[i] = open_socket(SOCK_DGRAM);
+	load->least = SCANNERS * SCANNED_PORTS;
+	start_end(load, scan_ports, -1, 0);
 }
 
 static void start_connections(struct load *load, end_work server, end_work client)
@@ -298,7 +350,11 @@ static bool start_kind(struct load *load, const char *kind)
 	else if (strcmp(kind, "datagrams") == 0)
 		start_packets(load, true);
 	else if (strcmp(kind, "pooled_round_trips") == 0)
-		start_pool(load);
+		start_pool(load, POOL, POOL_ROUNDS, use_pool);
+	else if (strcmp(kind, "quiet_round_trips") == 0)
+		start_pool(load, QUIET_POOL, QUIET_ROUNDS, use_pool_and_rest);
+	else if (strcmp(kind, "scan") == 0)
+		start_scan(load);
 	else if (strcmp(kind, "connections") == 0)
 		start_connections(load, accept_and_answer, connect_and_ask);
 	else if (strcmp(kind, "fin_connections") == 0)
@@ -320,6 +376,11 @@ static double cpu_seconds(const struct load *load)
 	for (int i = 0; i < load->n_ends; i++)
 		if (clock_getcpuclockid(load->ends[i], &clock) == 0)
 			sum += seconds_of(clock);
+	for (char **agent = load->agents; *agent; agent++) {
+		errno = clock_getcpuclockid((pid_t)strtol(*agent, NULL, 10), &clock);
+		must(errno ? -1 : 0, *agent);
+		sum += seconds_of(clock);
+	}
 	return sum;
 }
 
@@ -353,12 +414,13 @@ int main(int argc, char **argv)
 {
 	struct load load = { .server.sin_family = AF_INET,
 			     .sink = -1,
-			     .by_cpu = argc == 7 && strcmp(argv[6], "cpu") == 0 };
-	long us = argc == 6 + load.by_cpu ? strtol(argv[5], NULL, 10) * 1000 : 0;
+			     .by_cpu = argc >= 7 && strcmp(argv[6], "cpu") == 0,
+			     .agents = argv + (argc >= 7 ? 7 : argc) };
+	long us = argc == 6 || load.by_cpu ? strtol(argv[5], NULL, 10) * 1000 : 0;
 	struct sample first, last;
 
 	if (us <= 0 || inet_pton(AF_INET, argv[4], &load.server.sin_addr) != 1) {
-		fputs("usage: load KIND CLIENT_NETNS SERVER_NETNS ADDRESS MILLISECONDS [cpu]\n",
+		fputs("usage: load KIND CLIENT_NETNS SERVER_NETNS ADDRESS MS [cpu [PID...]]\n",
 		      stderr);
 		return 2;
 	}
@@ -376,7 +438,7 @@ int main(int argc, char **argv)
 	while (first.done < load.least);
 	do /* on a busy machine the ends may not have had a CPU */
 		last = sample_after(&load, us);
-	while (last.done <= first.done + load.least);
+	while (last.done <= first.done || last.done < first.done + load.least);
 	if (!stop_ends(&load))
 		return 1;
 	printf("%.1f\n", (last.done - first.done) / (last.at_s - first.at_s));

@@ -27,10 +27,10 @@ def vpn_address(node):
     return f"100.64.0.{node.number}"
 
 
-def vpn_paths(first, second):
+def vpn_paths(first, second, agents=()):
     wait_until(lambda: not first.run("ping", "-c1", "-W1", vpn_address(second),
                                      check=False).returncode, 60, "the VPN")
-    return {ACROSS: node_path(first, second, vpn_address(second))}
+    return {ACROSS: node_path(first, second, vpn_address(second), agents)}
 
 
 @contextlib.contextmanager
@@ -53,6 +53,7 @@ def nebula(rig):
     programs, pair = releases.programs("trixie"), rig.add_pair()
     anything = [{"port": "any", "proto": "any", "host": "any"}]
     certify("ca", "-name", "bench")
+    agents = []
     for node, peer in (pair, pair[::-1]):
         certify("sign", "-name", node.name, "-ip", f"{vpn_address(node)}/24")
         files = {"ca": "ca.crt", "cert": f"{node.name}.crt", "key": f"{node.name}.key"}
@@ -62,8 +63,9 @@ def nebula(rig):
             "listen": {"port": 4242}, "firewall": {"inbound": anything, "outbound": anything}}))
         if not os.path.exists("/dev/net/tun"):
             node.run("modprobe", "tun")
-        node.popen(f"{programs}/nebula", "-config", "/run/nebula.yml", stdout=subprocess.DEVNULL)
-    yield vpn_paths(*pair)
+        agents.append(node.popen(f"{programs}/nebula", "-config", "/run/nebula.yml",
+                                 stdout=subprocess.DEVNULL).pid)
+    yield vpn_paths(*pair, tuple(agents))
 
 
 def start_container(node):
@@ -97,4 +99,5 @@ def swarm(rig):
         token = shell(first, "docker swarm join-token -q worker")
         shell(second, f"docker swarm join --token {token} {first.address}")
         (client, _), beside, remote = map(start_container, (first, first, second))
-        yield {ACROSS: Path(client, *remote), LOCAL: Path(client, *beside)}
+        agents = tuple(node.dockerd.process.pid for node in pair)
+        yield {ACROSS: Path(client, *remote, agents), LOCAL: Path(client, *beside, agents)}

@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The networks that test/bench/dataplane compares. Each is a pair of nodes of its own, joined by
-one veth, so no network's rules see another's packets. Weft and the shapes have rules like
-kube-proxy's, with one Service. The shapes of flannel and Calico are rebuilt by hand; rivals.py runs
-real programs."""
+one veth, so no network's rules see another's packets. Weft and flannel have rules like
+kube-proxy's, with one Service. flannel's shape is rebuilt by hand; rivals.py runs real programs."""
 
 import dataclasses
 import subprocess
@@ -60,51 +59,6 @@ PROXY_RULES = """table ip kube-proxy {
     chain nat-postrouting { type nat hook postrouting priority 100; jump masquerading; }
 }
 """
-# The chains that a packet passes in Felix's iptables mode, with VXLAN and without a policy.
-CALICO_RULES = """*raw
-:cali-PREROUTING -
--A PREROUTING -j cali-PREROUTING
--A cali-PREROUTING -j MARK --set-xmark 0/0xf0000
--A cali-PREROUTING -p udp --dport 4789 -j NOTRACK
--A cali-PREROUTING -i cali+ -j MARK --set-xmark 0x40000/0x40000
--A cali-PREROUTING -m mark --mark 0x40000/0x40000 -m rpfilter --validmark --invert -j DROP
--A OUTPUT -j MARK --set-xmark 0/0xf0000
--A OUTPUT -p udp --dport 4789 -j NOTRACK
-COMMIT
-*mangle
--A PREROUTING -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT
--A POSTROUTING -m mark --mark 0x10000/0x10000 -j RETURN
--A POSTROUTING -j MARK --set-xmark 0/0xf0000
-COMMIT
-*nat
--A POSTROUTING -s {all} ! -d {all} -j MASQUERADE --random-fully
-COMMIT
-*filter
-:cali-FORWARD -
-:cali-from-wl-dispatch -
-:cali-to-wl-dispatch -
-:cali-workload -
-:cali-profile -
--A INPUT -p udp --dport 4789 -s {peer} -m addrtype --dst-type LOCAL -j ACCEPT
--A OUTPUT -p udp --dport 4789 -d {peer} -m addrtype --src-type LOCAL -j ACCEPT
--A FORWARD -j cali-FORWARD
--A FORWARD -m mark --mark 0x10000/0x10000 -j ACCEPT
--A cali-FORWARD -j MARK --set-xmark 0/0xe0000
--A cali-FORWARD -i cali+ -j cali-from-wl-dispatch
--A cali-FORWARD -o cali+ -j cali-to-wl-dispatch
--A cali-from-wl-dispatch -i cali2 -g cali-workload
--A cali-from-wl-dispatch -i cali3 -g cali-workload
--A cali-to-wl-dispatch -o cali2 -g cali-workload
--A cali-to-wl-dispatch -o cali3 -g cali-workload
--A cali-workload -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT
--A cali-workload -m conntrack --ctstate INVALID -j DROP
--A cali-workload -j MARK --set-xmark 0/0x30000
--A cali-workload -j cali-profile
--A cali-workload -m mark --mark 0x10000/0x10000 -j RETURN
--A cali-workload -j DROP
--A cali-profile -j MARK --set-xmark 0x10000/0x10000
-COMMIT
-"""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -113,28 +67,28 @@ class Path:
     client: str
     server: str
     address: str
-    nodes: tuple = ()  # those that host the two pods
+    agents: tuple = ()  # the ids of the processes that run this network
 
-    def measure(self, build, load, ms):
+    def measure(self, build, load, ms, by_cpu=False):
+        clock = ["cpu", *map(str, self.agents)] if by_cpu else []
         done = subprocess.run([f"{build}/test/bench/load", load, self.client, self.server,
-                               self.address, str(ms)], capture_output=True, text=True)
+                               self.address, str(ms), *clock], capture_output=True, text=True)
         if done.returncode:
             raise RigError(f"{load} to {self.address}: {done.stderr.strip() or 'nothing arrived'}")
         return float(done.stdout)
 
 
-def node_path(client, server, address):
-    return Path(*(f"/proc/{node.holder.pid}/ns/net" for node in (client, server)), address)
+def node_path(client, server, address, agents=()):
+    return Path(*(f"/proc/{node.holder.pid}/ns/net" for node in (client, server)), address, agents)
 
 
-def pod_paths(client, beside, remote):
+def pod_paths(client, beside, remote, agents=()):
     """Also makes the Service."""
     for node in (client.node, remote.node):
         node.nft(f"define service = {ebpf.SERVICE}; define server = {remote.address}; "
                  f"define node = {node.address}\n{PROXY_RULES}")
     return {where: Path(client.node.root(client.path), pod.node.root(pod.path),
-                        ebpf.SERVICE if where == BY_SERVICE else pod.address,
-                        (client.node, pod.node))
+                        ebpf.SERVICE if where == BY_SERVICE else pod.address, agents)
             for where, pod in zip(PLACES, (remote, remote, beside))}
 
 
@@ -143,7 +97,6 @@ class Pairs(Cluster):
 
     def __init__(self, build):
         super().__init__(0, start=False, build=build, wants=["weft-dns"])
-        self.with_ebpf = []
 
     def make_underlay(self):
         pass
@@ -188,8 +141,9 @@ class Pairs(Cluster):
             for loader in [node.agent.fast.start() for node in (first, second)]:
                 loader.wait_attached()
             ebpf.wait_open(client, beside, remote)
-            self.with_ebpf += [first, second]
-        return pod_paths(client, beside, remote)
+        return pod_paths(client, beside, remote, tuple(
+            process.pid for node in (first, second)
+            for process in (node.agent, node.agent.fast.process) if process))
 
     def add_client(self):
         """From a laptop with wg-quick to a container of its node."""
@@ -200,17 +154,8 @@ class Pairs(Cluster):
         access.start_client(laptop, node.weftctl("client", "add", "laptop", "--network=shop"))
         if ebpf.is_built(self.build):
             node.agent.fast.start().wait_attached()
-            self.with_ebpf.append(node)
         laptop.run("ping", "-c1", "-w30", server.address)
         return {ACROSS: Path(laptop.namespaces[0], node.root(server.path), server.address)}
-
-    def add_calico(self):
-        first, second = self.add_pair()
-        for node, peer in ((first, second), (second, first)):
-            make_tunnel(node, peer, "vxlan.calico", 4789)
-            node.run("iptables-restore", stdin=CALICO_RULES.format(all=FLANNEL, peer=peer.address))
-        return pod_paths(make_calico_pod(first, 2), make_calico_pod(first, 3),
-                         make_calico_pod(second, 2))
 
     def add_flannel(self):
         first, second = self.add_pair()
@@ -259,17 +204,4 @@ def make_flannel_pod(node, number):
     pod.ip(f"""addr add {pod.address}/24 dev eth0
                link set eth0 up
                route add default via {subnet(node)}.1""")
-    return pod
-
-
-def make_calico_pod(node, number):
-    pod, mac = node.pod(f"pod{number}"), "ee:ee:ee:ee:ee:ee"
-    pod.address = f"{subnet(node)}.{number}"
-    node.ip(f"""link add cali{number} address {mac} mtu 1450 up type veth peer name eth0 mtu 1450 \
-                    netns {pod.name}
-                route add {pod.address} dev cali{number}""")
-    pod.ip(f"""addr add {pod.address}/32 dev eth0
-               link set eth0 up
-               neigh add 169.254.1.1 lladdr {mac} dev eth0
-               route add default via 169.254.1.1 dev eth0 onlink""")
     return pod

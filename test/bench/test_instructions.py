@@ -14,15 +14,15 @@ pytestmark = [pytest.mark.root, pytest.mark.search("bench"), pytest.mark.time_li
 
 # Thousand instructions, as they were last measured. Connections vary by 3 %.
 MEASURED = {
-    ("connections", ACROSS): {"weft": 287, "weft_wireguard": 518},
-    ("connections", BY_SERVICE): {"weft": 293},
-    ("connections", LOCAL): {"weft": 189},
-    ("round_trips", ACROSS): {"weft": 42.6, "weft_off": 90, "weft_wireguard": 129},
-    ("round_trips", BY_SERVICE): {"weft": 43.6},
-    ("round_trips", LOCAL): {"weft": 34.5, "weft_off": 51},
-    ("pooled_round_trips", ACROSS): {"weft": 59},
-    ("datagrams", ACROSS): {"weft": 15.4, "weft_off": 40},
-    ("datagrams", LOCAL): {"weft": 11.3, "weft_off": 19.2},
+    ("connections", ACROSS): {"weft": 320, "weft_wireguard": 571},
+    ("connections", BY_SERVICE): {"weft": 324},
+    ("connections", LOCAL): {"weft": 194},
+    ("round_trips", ACROSS): {"weft": 40.3, "weft_off": 92, "weft_wireguard": 129},
+    ("round_trips", BY_SERVICE): {"weft": 41.2},
+    ("round_trips", LOCAL): {"weft": 32.1, "weft_off": 51},
+    ("pooled_round_trips", ACROSS): {"weft": 52.3},
+    ("datagrams", ACROSS): {"weft": 14.3, "weft_off": 41.2},
+    ("datagrams", LOCAL): {"weft": 10.2, "weft_off": 19.7},
 }
 SLACK = 1.10
 

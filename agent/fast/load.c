@@ -43,7 +43,7 @@ static int check_capabilities(struct err *err)
 			  lacking + strlen(", "));
 }
 
-/* Older kernels might load the programs, but we have not tested them (docs/internals/ebpf.md). */
+/* Older kernels might load the programs, but we have had none to test them on. */
 static bool is_kernel_recent(void)
 {
 	struct utsname system;

@@ -161,7 +161,8 @@ def test_bad_command_line_is_refused(db, line):
 
 def test_counters_add_up_and_match_the_metrics(db, web, job):
     node, before = db.node, counters(db.node)
-    send_datagrams(web, db.address, [53] * 7)
+    for _ in range(7):  # The fast path would carry the later packets of one flow.
+        send_datagrams(web, db.address, [53])
     send_datagrams(job, db.address, [53] * 20)
     send_datagrams(db, web.address, [53] * 3)
     want = {"all": before["all"] + 23, "closed": (0, before["closed"][1] + 23),

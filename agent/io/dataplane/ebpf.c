@@ -225,14 +225,6 @@ static void release_unwanted_pods(struct ebpf *ebpf)
 	}
 }
 
-static bool follow_pod(struct ebpf *ebpf, struct dataplane_pod *pod)
-{
-	if (!wants_pod(ebpf, &pod->want))
-		return false;
-	return follow_link(ebpf, &pod->filters, pod->ifindex,
-			   (struct link_kind){ pod->want.host_if, EBPF_FROM_LINK, EBPF_TO_LINK });
-}
-
 static void follow_transports(struct ebpf *ebpf)
 {
 	struct dataplane *dp = ebpf->dp;
@@ -290,6 +282,19 @@ static void publish_veth(struct ebpf *ebpf, const struct dataplane_pod *pod)
 	uint32_t ifindex = pod->filters.ifindex;
 
 	ebpf->shared->skippable[ifindex % EBPF_VETHS] = pod->filters.may_bypass ? ifindex : 0;
+}
+
+bool ebpf_follow_pod(struct ebpf *ebpf, struct dataplane_pod *pod)
+{
+	struct link_kind kind = { pod->want.host_if, EBPF_FROM_LINK, EBPF_TO_LINK };
+	bool has_tried;
+
+	if (!ebpf || !ebpf->tunnel.attached || !wants_pod(ebpf, &pod->want))
+		return false;
+	has_tried = follow_link(ebpf, &pod->filters, pod->ifindex, kind);
+	if (examine_link(&ebpf->dp->route, &pod->filters))
+		publish_veth(ebpf, pod);
+	return has_tried;
 }
 
 /* Packets pass through the link from now on, and the next tick looks whether they must. */
@@ -361,13 +366,8 @@ bool ebpf_tick(struct ebpf *ebpf, bool ethernet)
 	follow_underlay(ebpf, ethernet && ebpf->tunnel.attached);
 	examine_link(&dp->route, &ebpf->tunnel);
 	ebpf_sync(ebpf);
-	for (size_t i = 0, n = 0; ebpf->tunnel.attached && i < dp->pods.n && n < PODS_PER_S; i++) {
-		struct dataplane_pod *pod = dp->pods.by[POD_TABLE_BY_LINK].items[i];
-
-		n += follow_pod(ebpf, pod);
-		if (examine_link(&dp->route, &pod->filters))
-			publish_veth(ebpf, pod);
-	}
+	for (size_t i = 0, n = 0; i < dp->pods.n && n < PODS_PER_S; i++)
+		n += ebpf_follow_pod(ebpf, dp->pods.by[POD_TABLE_BY_LINK].items[i]);
 	ruleset_want_ebpf(dp->ruleset, ebpf->tunnel.attached);
 	return ebpf->tunnel.attached;
 }

@@ -158,6 +158,8 @@ static void on_host_veth(struct dataplane *dp, const struct rtnl_link *link, boo
 		/* A dump in progress has compared the pod's routes with its old ifindex, and would
 		 * report them as changed by another program. */
 		dp->ahead.outdated = true;
+		if (!gone)
+			ebpf_follow_pod(dp->ebpf, pod);
 	} else if (dataplane_veth_difference(&pod->want, link)) {
 		pod_table_suspect(&dp->pods, pod, true);
 	}

@@ -580,6 +580,9 @@ struct ebpf {
 	struct mac neighbours[1024]; /* on the underlay, by the low bits of their address */
 };
 
+/* Attaches a pod's filters, or restores them if that is due. Returns true if it made an attempt.
+ * `ebpf` may be NULL. */
+bool ebpf_follow_pod(struct ebpf *ebpf, struct dataplane_pod *pod);
 /* Call this when another program has changed a link's qdiscs or filters, or with 0 if it may have
  * changed any. `ebpf` may be NULL. */
 void ebpf_note_tc(struct ebpf *ebpf, uint32_t ifindex);

@@ -164,12 +164,13 @@ def is_loaded(number):
     return fd >= 0 and not os.close(fd)
 
 
-def test_new_pod_loses_nothing_when_its_filters_come(pods):
-    new = pods[1].node.pod("new").attach()
-    assert "clsact" in new.node.run("tc", "qdisc", "show", "dev", new.host_end)
-    with traffic.Stream(pods[0], new) as stream:
-        ebpf.wait_open(pods[0], new)
-        assert stream.end()["lost"] == 0
+def test_new_pod_has_its_filters_at_once(pods):
+    node = pods[1].node
+    for number in range(3):  # One might be lucky, and meet the agent's tick.
+        new = node.pod(f"new{number}").attach()
+        node.weftctl("status")  # The agent has had its turn.
+        assert programs(node, new.host_end)
+    ebpf.wait_open(pods[0], new)
 
 
 def test_pod_with_a_foreign_qdisc_takes_the_kernels_path(pods):

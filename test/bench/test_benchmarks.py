@@ -17,6 +17,8 @@ pytestmark = [pytest.mark.search("bench"), pytest.mark.time_limit(1200)]
 @pytest.mark.parametrize("command", [
     "blocks",
     "cni --pods=10 --rounds=1 --present=100",
+    "dataplane --runs=1 --ms=10 --load=round_trips --rival=flannel --rival=swarm --rival=nebula "
+    "--rival=tailscale",
     "flows --agents=3 --edges=500",
     "kube --pods=6 --rounds=1",
     "moves storm --minutes=1",

@@ -33,7 +33,8 @@ def rows(run_benchmark):
     ebpf.skip_unless_built()
     Kernel("6.12")  # skips if there can be no guest
     machine, *found = map(json.loads,
-                          run_benchmark("dataplane --instructions", WEFT_VM_KERNEL="6.12"))
+                          run_benchmark("dataplane --instructions --rival=flannel",
+                                        WEFT_VM_KERNEL="6.12"))
     assert machine["fast_path"] == "ebpf"
     return {(row["load"], row["place"]): row for row in found}
 

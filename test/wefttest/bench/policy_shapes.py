@@ -9,6 +9,27 @@ with a running kube-router or Weave Net."""
 from wefttest.policies import pods, policy, port, rule
 
 PEERS = 10  # addresses of each client's app
+SUBNET = "10.244.1"
+
+
+def make_bridge(node):
+    """Both networks put their pods on a bridge, and masquerade what leaves the cluster."""
+    node.sysctl("net/ipv4/ip_forward", 1)
+    node.run("modprobe", "br_netfilter", check=False)
+    node.ip(f"""link add cni0 type bridge
+                addr add {SUBNET}.1/24 dev cni0
+                link set cni0 up""")
+    node.run("iptables", "-t", "nat", "-A", "POSTROUTING", "-s", f"{SUBNET}.0/24",
+             "!", "-d", f"{SUBNET}.0/24", "-j", "MASQUERADE")
+
+
+def make_pod(node, number):
+    pod = node.pod(f"pod{number}")
+    pod.address = f"{SUBNET}.{number}"
+    node.ip(f"""link add veth{number} master cni0 type veth peer name eth0 netns {pod.name}
+                link set veth{number} up""")
+    pod.ip(f"addr add {pod.address}/24 dev eth0\nlink set eth0 up")
+    return pod
 
 
 def local_apps(policies, n_pods):

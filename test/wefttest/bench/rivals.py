@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Real rivals for test/bench/dataplane, each with its default settings on a pair of its own. Their
-nodes have no rules like kube-proxy's. WireGuard and Nebula connect the nodes themselves."""
+"""Real rivals for test/bench/dataplane, each with its default settings on a pair of its own. Only
+flannel has a Service. WireGuard, Nebula and Tailscale connect the nodes themselves."""
 
 import contextlib
 import json
@@ -9,9 +9,10 @@ import shutil
 import subprocess
 
 from weftbuild.archive import write_image
-from wefttest import wait_until
-from wefttest.bench.shapes import ACROSS, LOCAL, Path, node_path
-from wefttest.kube import groups
+from wefttest import NotYet, RigError, wait_until
+from wefttest.bench.shapes import ACROSS, LOCAL, Path, node_path, pod_paths
+from wefttest.etcd import find_program
+from wefttest.kube import cache, groups
 from wefttest.place import child_of
 from wefttest.runtimes import engine, plugins, releases
 from wefttest.runtimes.plugins import shell
@@ -21,6 +22,35 @@ mkdir -p /var/tmp/upper /var/tmp/work /run/home
 mount -t overlay -o lowerdir=/etc,upperdir=/var/tmp/upper,workdir=/var/tmp/work x /etc
 mount -t tmpfs x /opt
 """
+# As in flannel's manifest, but with the plugins' files out of this machine's way.
+FLANNEL_NETWORK = {"Network": "10.244.0.0/16", "Backend": {"Type": "vxlan"}}
+FLANNEL_CNI = {"cniVersion": "0.3.1", "name": "cbr0", "type": "flannel",
+               "delegate": {"hairpinMode": True, "isDefaultGateway": True},
+               "dataDir": "/run/cni/flannel", "ipam": {"dataDir": "/run/cni/networks"}}
+
+
+def built(directory, option):
+    if not os.path.isdir(directory):
+        raise RigError(f"{os.path.basename(directory)} is not built: run {cache.COMMAND} {option}")
+    return directory
+
+
+def start(rig, node, *argv):
+    """Returns the id of the process, which ends with the node."""
+    with open(f"{rig.logs}/{node.name}-{os.path.basename(argv[0])}.log", "ab") as log:
+        return node.popen(*argv, stdout=log, stderr=log).pid
+
+
+def wait_success(place, *argv):
+    def attempt():
+        done = place.run(*argv, check=False)
+        return NotYet(done.stdout + done.stderr) if done.returncode else done
+    return wait_until(attempt, 60, " ".join(argv), poll_s=0.2).stdout
+
+
+def require_tun(node):
+    if not os.path.exists("/dev/net/tun"):
+        node.run("modprobe", "tun")
 
 
 def vpn_address(node):
@@ -28,8 +58,7 @@ def vpn_address(node):
 
 
 def vpn_paths(first, second, agents=()):
-    wait_until(lambda: not first.run("ping", "-c1", "-W1", vpn_address(second),
-                                     check=False).returncode, 60, "the VPN")
+    wait_success(first, "ping", "-c1", "-W1", vpn_address(second))
     return {ACROSS: node_path(first, second, vpn_address(second), agents)}
 
 
@@ -61,11 +90,58 @@ def nebula(rig):
             "pki": {name: f"{plugins.TOOLS}/{file}" for name, file in files.items()},
             "static_host_map": {vpn_address(peer): [f"{peer.address}:4242"]},
             "listen": {"port": 4242}, "firewall": {"inbound": anything, "outbound": anything}}))
-        if not os.path.exists("/dev/net/tun"):
-            node.run("modprobe", "tun")
-        agents.append(node.popen(f"{programs}/nebula", "-config", "/run/nebula.yml",
-                                 stdout=subprocess.DEVNULL).pid)
+        require_tun(node)
+        agents.append(start(rig, node, f"{programs}/nebula", "-config", "/run/nebula.yml"))
     yield vpn_paths(*pair, tuple(agents))
+
+
+@contextlib.contextmanager
+def tailscale(rig):
+    """The coordination server's time does not count, since users do not run it."""
+    programs = built(cache.tailscale(), "--tailscale")
+    first, second = pair = rig.add_pair()
+    command, agents = f"{programs}/tailscale", []
+    start(rig, first, f"{programs}/control", first.address)
+    for node in pair:
+        require_tun(node)
+        agents.append(start(rig, node, f"{programs}/tailscaled", "--statedir=/run/tailscale",
+                            "--state=mem:", "--no-logs-no-support"))
+        # The nodes share this machine's /etc/resolv.conf.
+        wait_success(node, command, "up", f"--login-server=http://{first.address}",
+                     "--accept-dns=false")
+    address = second.run(command, "ip", "-4").strip()
+    wait_success(first, command, "ping", "--until-direct", address)
+    yield {ACROSS: node_path(first, second, address, tuple(agents))}
+
+
+def add_flannel_pod(node, name, programs):
+    pod = node.pod(name)
+    result = node.run(f"{programs}/flannel", stdin=json.dumps(FLANNEL_CNI),
+                      env=pod.cni_env("ADD", CNI_PATH="/usr/lib/cni"))
+    pod.address = json.loads(result)["ips"][0]["address"].split("/")[0]
+    return pod
+
+
+@contextlib.contextmanager
+def flannel(rig):
+    """etcd stands where Kubernetes' API server would, and its time does not count."""
+    programs = built(cache.peers(), "--peers")
+    first, second = pair = rig.add_pair()
+    store, agents = f"http://{first.address}:2379", []
+    start(rig, first, find_program("etcd"), "--data-dir=/run/etcd", f"--listen-client-urls={store}",
+          f"--advertise-client-urls={store}")
+    wait_success(first, find_program("etcdctl"), f"--endpoints={store}", "put",
+                 "/coreos.com/network/config", json.dumps(FLANNEL_NETWORK))
+    for node in pair:
+        node.sysctl("net/ipv4/ip_forward", 1)
+        node.run("modprobe", "br_netfilter", check=False)  # flanneld does not start without it
+        agents.append(start(rig, node, f"{programs}/flanneld", "--ip-masq", "--iface=eth0",
+                            f"--etcd-endpoints={store}"))
+        wait_success(node, "test", "-e", "/run/flannel/subnet.env")
+    client, beside, remote = (add_flannel_pod(node, name, programs)
+                              for node, name in zip((first, first, second), "abc"))
+    wait_success(client, "ping", "-c1", "-W1", remote.address)
+    yield pod_paths(client, beside, remote, tuple(agents))
 
 
 def start_container(node):

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The networks that test/bench/dataplane compares. Each is a pair of nodes of its own, joined by
-one veth, so no network's rules see another's packets. Weft and flannel have rules like
-kube-proxy's, with one Service. flannel's shape is rebuilt by hand; rivals.py runs real programs."""
+one veth, so no network's rules see another's packets. Those with pods have rules like
+kube-proxy's, with one Service. rivals.py has the networks of other projects."""
 
 import dataclasses
 import subprocess
@@ -10,25 +10,6 @@ from wefttest import Cluster, NotYet, RigError, access, ebpf, names, wait_until
 from wefttest.policies import load_policies, pods, policy, rule
 
 PLACES = ACROSS, BY_SERVICE, LOCAL = "across nodes", "through a Service", "on one node"
-FLANNEL = "10.244.0.0/16"
-# As flannel 0.28 writes them with --ip-masq, which its manifest sets.
-FLANNEL_RULES = """*nat
-:FLANNEL-POSTRTG -
--A POSTROUTING {masq} -j FLANNEL-POSTRTG
--A FLANNEL-POSTRTG -m mark --mark 0x4000/0x4000 {masq} -j RETURN
--A FLANNEL-POSTRTG -s {own} -d {all} {masq} -j RETURN
--A FLANNEL-POSTRTG -s {all} -d {own} {masq} -j RETURN
--A FLANNEL-POSTRTG ! -s {all} -d {own} {masq} -j RETURN
--A FLANNEL-POSTRTG -s {all} ! -d 224.0.0.0/4 {masq} -j MASQUERADE --random-fully
--A FLANNEL-POSTRTG ! -s {all} -d {all} {masq} -j MASQUERADE --random-fully
-COMMIT
-*filter
-:FLANNEL-FWD -
--A FORWARD {forward} -j FLANNEL-FWD
--A FLANNEL-FWD -s {all} {forward} -j ACCEPT
--A FLANNEL-FWD -d {all} {forward} -j ACCEPT
-COMMIT
-"""
 # The chains that a packet passes in kube-proxy's nftables mode. The Service has all ports.
 PROXY_RULES = """table ip kube-proxy {
     set cluster-ips { type ipv4_addr; elements = { $service }; }
@@ -156,52 +137,3 @@ class Pairs(Cluster):
             node.agent.fast.start().wait_attached()
         laptop.run("ping", "-c1", "-w30", server.address)
         return {ACROSS: Path(laptop.namespaces[0], node.root(server.path), server.address)}
-
-    def add_flannel(self):
-        first, second = self.add_pair()
-        for node, peer in ((first, second), (second, first)):
-            make_flannel_node(node, peer)
-        return pod_paths(make_flannel_pod(first, 2), make_flannel_pod(first, 3),
-                         make_flannel_pod(second, 2))
-
-
-def subnet(node):
-    return f"10.244.{node.number}"
-
-
-def make_tunnel(node, peer, name, port):
-    node.sysctl("net/ipv4/ip_forward", 1)
-    node.ip(f"""link add {name} address {node.macs[1]} mtu 1450 type vxlan id 1 dev eth0 \
-                    local {node.address} dstport {port} nolearning
-                addr add {subnet(node)}.0/32 dev {name}
-                link set {name} up
-                neigh add {subnet(peer)}.0 lladdr {peer.macs[1]} dev {name} nud permanent
-                route add {subnet(peer)}.0/24 via {subnet(peer)}.0 dev {name} onlink""")
-    node.run("bridge", "fdb", "add", peer.macs[1], "dev", name, "dst", peer.address, "self",
-             "permanent")
-
-
-def make_flannel_node(node, peer):
-    """flanneld's VXLAN backend and the bridge plugin. flanneld does not start without br_netfilter,
-    and Services need it; where this kernel has none, the shape is faster than flannel can be."""
-    make_tunnel(node, peer, "flannel.1", 8472)
-    node.run("modprobe", "br_netfilter", check=False)
-    node.ip(f"""link add cni0 mtu 1450 type bridge
-                addr add {subnet(node)}.1/24 dev cni0
-                link set cni0 up""")
-    node.run("iptables-restore", stdin=FLANNEL_RULES.format(
-        own=f"{subnet(node)}.0/24", all=FLANNEL, masq='-m comment --comment "flanneld masq"',
-        forward='-m comment --comment "flanneld forward"'))
-
-
-def make_flannel_pod(node, number):
-    pod = node.pod(f"pod{number}")
-    pod.address = f"{subnet(node)}.{number}"
-    node.ip(f"""link add veth{number} mtu 1450 master cni0 type veth peer name eth0 mtu 1450 \
-                    netns {pod.name}
-                link set veth{number} type bridge_slave hairpin on
-                link set veth{number} up""")
-    pod.ip(f"""addr add {pod.address}/24 dev eth0
-               link set eth0 up
-               route add default via {subnet(node)}.1""")
-    return pod

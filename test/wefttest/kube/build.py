@@ -21,6 +21,7 @@ from wefttest.kube import (
     peers,
     programs,
     sig_network,
+    tailscale,
 )
 
 LOWEST = 10  # niceness: whoever waits for this has something else to do meanwhile
@@ -39,7 +40,7 @@ def build_missing(builders, say):
                     fill(out, work, say)
 
 
-def build(say, with_peers, with_suites, with_neighbours):
+def build(say, options):
     with locked(cache.root()):
         if not os.path.isdir(cache.programs()):
             with appearing(cache.programs()) as out, working() as work:
@@ -47,18 +48,20 @@ def build(say, with_peers, with_suites, with_neighbours):
         if not os.path.isdir(cache.images()):
             with appearing(cache.images()) as out:
                 images.build(out, say)
-        if with_peers and not os.path.isdir(cache.peers()):
+        if options.peers and not os.path.isdir(cache.peers()):
             with appearing(cache.peers()) as out, working() as work:
                 peers.build(out, work, say)
     suites = {cache.suites(): judges.build, cache.judge(): foreign.build,
               cache.conformance(): conformance.build, cache.e2e(): sig_network.build}
     beside = {cache.metallb(): neighbours.build_metallb, cache.istio(): neighbours.build_istio}
-    if with_suites:
+    if options.suites:
         build_missing(suites, say)
-    if with_neighbours:
+    if options.neighbours:
         build_missing(beside, say)
+    if options.tailscale:
+        build_missing({cache.tailscale(): tailscale.build}, say)
     ours = list(filter(os.path.isdir, (cache.programs(), cache.images(), cache.peers(), *suites,
-                                       *beside)))
+                                       *beside, cache.tailscale())))
     say("complete: " + f"\n{' ' * 10}and ".join(ours))
     others = sorted(set(glob.glob(os.path.join(cache.root(), "*-v*"))) - set(ours))
     if others:
@@ -77,6 +80,8 @@ def main(argv):
                         help="also Kubernetes' own tests of the network, and cyclonus")
     parser.add_argument("--neighbours", action="store_true",
                         help="also MetalLB and Istio's CNI plugin")
+    parser.add_argument("--tailscale", action="store_true",
+                        help="also Tailscale, for test/bench/dataplane")
     options = parser.parse_args(argv)
     begun = time.monotonic()
 
@@ -84,7 +89,7 @@ def main(argv):
         print(f"[{time.monotonic() - begun:5.0f} s] {text}", flush=True)
     os.nice(LOWEST)
     try:
-        build(say, options.peers, options.suites, options.neighbours)
+        build(say, options)
     except (programs.BuildError, ImageError, RigError) as error:
         print(f"{cache.COMMAND}: {error}", file=sys.stderr)
         return 1

@@ -5,7 +5,8 @@ fills it once, outside the checkout. This module says where it is, and whether i
   $WEFT_KUBE_CACHE, else $XDG_CACHE_HOME/weft-kube, else ~/.cache/weft-kube
     programs-VERSION-KEY   Kubernetes as one binary and its names, CoreDNS, test servers
     images-VERSION-KEY     image archives, and a containerd's directory that has them imported
-    peers-VERSION-KEY      flannel's image; only build --peers makes it
+    peers-VERSION-KEY      flannel's programs and image; only build --peers makes it
+    tailscale-VERSION-KEY  Tailscale and a coordination server; only build --tailscale makes it
     suites-VERSION-KEY     others' tests of network policy; only build --suites makes it
     judge-VERSION-KEY      another engine for network policy, for test/judge; the same
     e2e-VERSION-KEY        Kubernetes' tests of SIG Network; the same
@@ -48,6 +49,7 @@ BINARIES = os.environ.get("WEFT_KUBE_BINARIES")
 KUBERNETES = version()
 COREDNS = "v1.15.0"
 FLANNEL = "v0.28.4"
+TAILSCALE = "v1.102.5"
 CYCLONUS = "v0.5.6"
 ENGINE = "v0.8.0"  # of kube-network-policies
 POLICY_API = "v0.3.1"
@@ -59,6 +61,7 @@ KUBERNETES_NAMES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler
 PROGRAM_SOURCES = ("programs.py", "src/*")
 IMAGE_SOURCES = (*PROGRAM_SOURCES, "images.py", "containerd.py")
 PEER_SOURCES = ("peers.py",)
+TAILSCALE_SOURCES = ("tailscale.py", "../bench/control/*")
 SUITE_SOURCES = ("programs.py", "judges.py", "src/*/*")
 JUDGE_SOURCES = ("programs.py", "foreign.py", "../../judge/foreign/*")
 E2E_SOURCES = ("programs.py", "sig_network.py", "src/netpol/main.go")
@@ -88,6 +91,10 @@ def images():
 
 def peers():
     return os.path.join(root(), f"peers-{FLANNEL}-{key(PEER_SOURCES)}")
+
+
+def tailscale():
+    return os.path.join(root(), f"tailscale-{TAILSCALE}-{key(TAILSCALE_SOURCES)}")
 
 
 def suites():

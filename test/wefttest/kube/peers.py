@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Builds flannel, for test/bench/kube and for the test that migrates from it. The result is an
-image archive; its manifest is in manifests/.
+"""Builds flannel, for the benchmarks and for the test that migrates from it. The result is its two
+programs and an image archive with them; its manifest is in manifests/.
 
 flannel's plugin is the last that its authors' CNI plugins still had: the later ones are not in
 Go's module proxy. flanneld is without its backend for one provider's cloud, whose library is not
@@ -56,9 +56,9 @@ def iptables():
 
 
 def build(out, work, say):
-    """Archives into `out`; `work` is an empty directory for what is not kept."""
+    """Everything into `out`; `work` is an empty directory for what is not kept."""
     say(f"flannel {cache.FLANNEL} (3 minutes at first)")
-    daemon, cni = os.path.join(work, "flanneld"), os.path.join(work, "flannel-cni")
+    daemon, cni = os.path.join(out, "flanneld"), os.path.join(out, "flannel")
     flanneld(work, daemon)
     plugin(work, cni)
     files = iptables()

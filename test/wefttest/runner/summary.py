@@ -33,15 +33,21 @@ class Summary:
         elif report.when == "call":
             self.passed.add(report.nodeid)
 
+    def may_skip(self, test):
+        """The release check installs its tools, so no test may say that it lacks one."""
+        options = self.config.option
+        return not (options.no_skips or options.release and options.prepare and
+                    "install-packages" in self.skipped[test])
+
     def pytest_sessionfinish(self, session):
-        if self.config.option.no_skips and self.skipped:
+        if not all(map(self.may_skip, self.skipped)):
             session.exitstatus = pytest.ExitCode.TESTS_FAILED
         self.exit_code = session.exitstatus
 
     def outcome(self, test):
         if test in self.failed:
             return "failed"
-        if test in self.skipped and not self.config.option.no_skips:
+        if test in self.skipped and self.may_skip(test):
             return "skipped"
         return "passed" if test in self.passed else "failed"
 

@@ -2,7 +2,9 @@
 """The kinds of ugly packets. Each carries its shot's mark, again and again, so that a capture
 recognises any fragment or segment of it, and any error message that quotes it."""
 
+import importlib
 import struct
+import sys
 from dataclasses import dataclass, field
 
 from wefttest import Skip
@@ -45,6 +47,9 @@ NEEDS_CHECKSUM, GSO_TCP4, GSO_TCP6, GSO_UDP = 1, 1, 4, 5
 
 
 def skip_without_scapy():
+    if IP is None:  # The runner installs it only after it has collected the tests.
+        importlib.invalidate_caches()
+        importlib.reload(sys.modules[__name__])
     if IP is None:
         raise Skip("scapy is not installed: run deploy/packaging/install-packages scapy once")
 

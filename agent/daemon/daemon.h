@@ -430,6 +430,9 @@ void agent_probes_send(struct agent *agent, const struct datagram *datagram);
 
 /* ebpf.c: attaching the eBPF fast path */
 int agent_ebpf_open(struct agent *agent, struct err *err);
+/* Lets weft-fast connect, which then raises conntrack's sysctls. Call this only once the agent may
+ * change the host. Later calls do nothing. */
+void agent_ebpf_listen(struct agent *agent);
 void agent_ebpf_close(struct agent *agent);
 /* Makes the addresses that `weftctl trace` is following bypass eBPF, because a trace sees only
  * packets that pass through nftables. */

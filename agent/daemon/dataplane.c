@@ -206,6 +206,7 @@ void agent_dataplane_forward(struct agent *agent, const struct forward *forward)
 	if (agent->config.k8s && uuid_is_zero(core_cluster(agent->core)))
 		return;
 	dataplane_want(agent->kernel, forward);
+	agent_ebpf_listen(agent);
 	plan_pass(agent);
 }
 

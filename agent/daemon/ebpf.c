@@ -30,6 +30,7 @@ enum { TICK_MS = 1000 };
 struct agent_ebpf {
 	uint64_t earlier[EBPF_COUNTERS]; /* counter totals from programs that were since removed */
 	enum fast_path state;
+	char path[sizeof(((struct sockaddr_un *)0)->sun_path)]; /* of the listener */
 	int listener, connection;
 	bool has_offer;
 	uint32_t traced[2];
@@ -291,7 +292,6 @@ int agent_ebpf_open(struct agent *agent, struct err *err)
 {
 	struct agent_ebpf *ebpf = arena_alloc(&agent->parts, sizeof(*ebpf));
 	const struct directory *run = &agent->claim.run;
-	char path[sizeof(((struct sockaddr_un *)0)->sun_path)];
 
 	agent->ebpf = ebpf;
 	ebpf->state = agent->options->ebpf ? FAST_PATH_NOT_LOADED : FAST_PATH_OFF;
@@ -300,18 +300,29 @@ int agent_ebpf_open(struct agent *agent, struct err *err)
 	if (agent->config.gossip_only)
 		return 0;
 	(void)ebpf_sweep(dataplane_route_socket(agent->kernel), NULL);
-	if (!agent->options->ebpf)
-		return 0;
-	if (snprintf(path, sizeof(path), "%s/" WEFT_FAST_SOCKET_NAME, run->path) >=
-	    (int)sizeof(path))
+	if (agent->options->ebpf &&
+	    snprintf(ebpf->path, sizeof(ebpf->path), "%s/" WEFT_FAST_SOCKET_NAME, run->path) >=
+		    (int)sizeof(ebpf->path))
 		return err_set(err, ENAMETOOLONG, "create a socket in '%s'", run->path);
+	return 0;
+}
+
+void agent_ebpf_listen(struct agent *agent)
+{
+	struct agent_ebpf *ebpf = agent->ebpf;
+	struct err err = { 0 };
+
+	if (!agent->options->ebpf || ebpf->listener >= 0)
+		return;
 	record_sysctls(agent);
-	ebpf->listener = local_server_listen(&(struct local_address){ path }, err);
-	if (ebpf->listener < 0)
-		return ebpf->listener;
+	ebpf->listener = local_server_listen(&(struct local_address){ ebpf->path }, &err);
+	if (ebpf->listener < 0) {
+		refuse_programs(agent, &err);
+		return;
+	}
+	ebpf->state = FAST_PATH_NOT_LOADED;
 	loop_timer_init(&agent->loop, &ebpf->timer, on_timer, agent);
 	loop_timer_start(&ebpf->timer, TICK_MS);
-	return 0;
 }
 
 void agent_ebpf_close(struct agent *agent)

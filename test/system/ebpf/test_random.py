@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """The same random packets go through the kernel's path and through the eBPF programs, from pods,
-members and a stranger. The pods must receive the same, byte for byte."""
+members and a stranger, on several processors at once. The pods must receive the same, byte for
+byte."""
 
+import concurrent.futures
+import os
 import random
 import select
 import socket
@@ -14,7 +17,7 @@ from wefttest.dual import DualCluster
 
 pytestmark = [pytest.mark.ci, pytest.mark.cores(0.5)]
 
-FLOWS, ODD_PACKETS = 1000, 5
+FLOWS, ODD_PACKETS, SENDERS = 1000, 5, 4
 HANDSHAKE, BOTH_WAYS_KNOWN = 3, 10
 PACKETS = "weft_ebpf_packets_total"
 TCP, UDP = socket.IPPROTO_TCP, socket.IPPROTO_UDP
@@ -108,15 +111,21 @@ def received(cluster, pods, seed):
         for option in (socket.IPV6_RECVHOPLIMIT, socket.IPV6_RECVTCLASS):
             if sock.family == socket.AF_INET6:
                 sock.setsockopt(socket.IPPROTO_IPV6, option, 1)
-    sender, found = Sender(cluster, pods, seed), set()
-    with ebpf.one_processor():
-        for number in range(FLOWS):
-            sender.flow(number)
+    cpus, found = sorted(os.sched_getaffinity(0)), set()
+    senders = [Sender(cluster, pods, f"{seed} {i}") for i in range(SENDERS)]
+
+    def send(i):
+        os.sched_setaffinity(0, [cpus[i % len(cpus)]])  # Each flow keeps its order.
+        for number in range(i, FLOWS, SENDERS):
+            senders[i].flow(number)
+    with concurrent.futures.ThreadPoolExecutor(SENDERS) as threads:
+        list(threads.map(send, range(SENDERS)))
     while ready := select.select(socks, [], [], 0.3)[0]:
         for sock in ready:
             data, fields, _, source = sock.recvmsg(2048, 64)
             found.add((socks[sock], source[0], *(field[2][0] for field in fields), data.hex()))
-    for sock in (*socks, *sender.taps.values(), *sender.hosts.values()):
+    for sock in (*socks, *(sock for one in senders for some in (one.taps, one.hosts)
+                           for sock in some.values())):
         sock.close()
     return found
 

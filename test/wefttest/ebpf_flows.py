@@ -2,12 +2,14 @@
 """Checks of flows that eBPF shares with the kernel. They run here and on guest kernels."""
 
 import contextlib
+import fcntl
 import os
 import random
 import re
 import select
 import socket
 import struct
+import threading
 import time
 import types
 
@@ -20,6 +22,8 @@ from wefttest.policies import load_policies, policy, port, rule
 from wefttest.traffic import Dial
 
 PORTS = iter(range(2000, 9000))
+TUNSETIFF, TUNSETOFFLOAD = 0x400454ca, 0x400454d0
+TAP_WITH_VIRTIO_HEADER, CHECKSUMS_AND_TSO = 0x5002, 7
 
 
 def dials(client, *servers):
@@ -241,6 +245,57 @@ def check_forwarding_pod(client, near, far):
     close(flow)
     ebpf.set_offload(far.node, ebpf.ETHTOOL_STXCSUM, True)
     far.nft("delete table ip balancer")
+
+
+@contextlib.contextmanager
+def virtual_card(host, guest):
+    """Joins two new devices named tap0 as QEMU would: large packets pass whole, with virtio's
+    header."""
+    def pass_on():
+        while stop not in (ready := select.select([*taps, stop], [], [])[0]):
+            for tap in ready:
+                os.write(taps[tap == taps[0]], os.read(tap, 1 << 17))
+    taps, stop = [], os.eventfd(0)
+    host.run("modprobe", "tun", check=False)
+    for place in (host, guest):
+        with traffic.inside(place):
+            taps.append(os.open("/dev/net/tun", os.O_RDWR))
+        fcntl.ioctl(taps[-1], TUNSETIFF, struct.pack("16sH22x", b"tap0", TAP_WITH_VIRTIO_HEADER))
+        fcntl.ioctl(taps[-1], TUNSETOFFLOAD, CHECKSUMS_AND_TSO)
+        place.ip("link set tap0 up mtu 1450")
+    thread = threading.Thread(target=pass_on)
+    thread.start()
+    try:
+        yield
+    finally:
+        os.eventfd_write(stop, 1)
+        thread.join()
+        for fd in (*taps, stop):
+            os.close(fd)
+
+
+def check_virtual_machine(nodes, client, far):
+    """As with KubeVirt, `far` gives its packets to a machine behind a tap. A namespace stands in
+    for the machine."""
+    def exchange():
+        for sender, receiver in (flow, flow[::-1]) * 15:
+            sender.sendall(data)
+            with receiver.makefile("rb") as stream:
+                assert stream.read(len(data)) == data
+    machine, data = far.node.pod("machine"), os.urandom(30_000)
+    far.nft("table ip machine { chain a { type nat hook prerouting priority 0; "
+            "dnat to 10.0.2.2; }; }")
+    with virtual_card(far, machine):
+        for device in ("eth0", "tap0"):
+            far.sysctl(f"net/ipv4/conf/{device}/forwarding", 1)
+        far.ip("addr add 10.0.2.1/24 dev tap0")
+        machine.ip("addr add 10.0.2.2/24 dev tap0\nroute add default via 10.0.2.1")
+        flow = connect(Dial(client, machine, f"tcp/{next(PORTS)}", far.address))
+        ebpf.wait_carried(nodes, exchange, "to a virtual machine")
+        assert max(map(count_repeated, flow)) < 30, "segments get lost"
+        close(flow)
+    far.nft("delete table ip machine")
+    machine.remove_netns()
 
 
 def count_repeated(sock):
@@ -641,6 +696,7 @@ STEPS = {
     "dscp": lambda s: check_dscp(s.client, s.far),
     "masquerade": lambda s: check_masquerade(s.nodes, s.client, s.far),
     "forwarding_pod": lambda s: check_forwarding_pod(*s.pods),
+    "virtual_machine": lambda s: check_virtual_machine(s.nodes, s.client, s.far),
     "firewall": lambda s: check_firewall(s.nodes, s.client, s.far),
     "forged_reset": lambda s: check_forged_reset(s.nodes, s.client, s.far),
     "invalid_example": lambda s: check_invalid_example(s.nodes, s.client, s.far),

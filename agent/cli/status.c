@@ -569,7 +569,6 @@ static void print_fast_path(uint32_t state)
 	static const char *const texts[] = {
 		[FAST_PATH_OFF] = "no: WEFT_FAST_PATH=off",
 		[FAST_PATH_NOT_LOADED] = "no: weft-fast has not loaded it; is it running?",
-		[FAST_PATH_OLD_KERNEL] = "no: it needs Linux 6.1",
 		[FAST_PATH_EBPF] = "yes: eBPF (weft-fast)",
 		[FAST_PATH_EBPF_NOT_PERMITTED] = "no: weft-fast needs CAP_BPF, "
 						 "CAP_PERFMON and CAP_NET_ADMIN; see its log",

@@ -47,8 +47,6 @@ static enum fast_path state_of_error(int code)
 		return FAST_PATH_EBPF_IPSEC;
 	case EBPF_NO_SYSCTLS:
 		return FAST_PATH_EBPF_NO_SYSCTLS;
-	case EBPF_UNSUPPORTED:
-		return FAST_PATH_OLD_KERNEL;
 	default:
 		return FAST_PATH_EBPF_REFUSED;
 	}
@@ -152,8 +150,6 @@ static bool accept_offer(struct agent *agent, struct ebpf_offer offer, size_t n,
 		err_refuse(&err, EPROTO,
 			   "weft-fast and weftd have different versions: restart "
 			   "weft-fast");
-	else if (offer.error == EBPF_UNSUPPORTED)
-		err_refuse(&err, EBPF_UNSUPPORTED, "the fast path needs Linux 6.1");
 	else if (offer.error == EBPF_IPSEC)
 		err_refuse(&err, EBPF_IPSEC, "eBPF would bypass the IPsec policies of this host");
 	else if (offer.error == EBPF_NO_SYSCTLS)

@@ -17,7 +17,7 @@ union fate {
 	struct {
 		union tuple tuple; /* the addresses and ports after NAT */
 		struct ebpf_head head;
-		__u64 until_ns;
+		__u64 until; /* in jiffies */
 		__u32 generation;
 		__u32 device; /* the ifindex through which the packet left */
 		__u16 size;   /* packets up to this size are known to fit the route */
@@ -110,17 +110,14 @@ INLINE void cache_forget(const struct cache_place *place)
 		place->bucket->tags[place->index] = 0;
 }
 
-GLOBAL int cache_write(const union key *key, const union fate *fate)
+NOINLINE void cache_write(const union key *key, const union fate *fate)
 {
-	if (!key || !fate)
-		return 0;
-
 	struct cache_place place = cache_find(key);
 	struct cache_bucket *bucket = place.bucket;
 	__u32 index = place.index;
 
 	if (!bucket)
-		return 0;
+		return;
 #pragma unroll
 	for (__u32 i = 0; i < CACHE_BUCKET_SIZE; i++)
 		if (index == CACHE_BUCKET_SIZE && bucket->tags[i] == 0)
@@ -131,5 +128,4 @@ GLOBAL int cache_write(const union key *key, const union fate *fate)
 	bucket->entries[index].fate = *fate;
 	bucket->entries[index].seal = cache_hash(place.hash, fate->words, WORDS(fate));
 	bucket->tags[index] = cache_tag(&place);
-	return 0;
 }

@@ -35,16 +35,16 @@ INLINE bool may_carry(const struct __sk_buff *skb, const struct packet *packet,
 		      const union fate *fate)
 {
 	return packet->size <= fate->size && packet->dscp == fate->dscp &&
-	       bpf_ktime_get_coarse_ns() < fate->until_ns &&
+	       bpf_jiffies64() < fate->until &&
 	       !shared_doubts(packet->key.tuple.ips[0], fate->generation) &&
 	       !shared_doubts(fate->tuple.ips[1], fate->generation) &&
 	       (packet->at != VXLAN_LEN || !skb->gso_size || fate->ends_in_socket) &&
 	       (!fate->is_wrapped || packet->hash == fate->hash);
 }
 
-GLOBAL int carry(struct __sk_buff *skb, const struct packet *packet, const union fate *fate)
+NOINLINE int carry(struct __sk_buff *skb, const struct packet *packet, const union fate *fate)
 {
-	if (!packet || !fate || (packet->at == VXLAN_LEN && !vxlan_unwrap(skb, packet)) ||
+	if ((packet->at == VXLAN_LEN && !vxlan_unwrap(skb, packet)) ||
 	    (packet->at == 0 && bpf_skb_change_head(skb, ETH_HLEN, 0) != 0))
 		return TC_ACT_SHOT;
 
@@ -72,9 +72,9 @@ GLOBAL int carry(struct __sk_buff *skb, const struct packet *packet, const union
 
 /* Conntrack must see each SYN, FIN and RST. Since they remove the entry, it also sees the ACKs that
  * end a handshake and a connection. */
-GLOBAL int arrive(struct __sk_buff *skb, struct packet *packet, bool is_from_pod)
+NOINLINE int arrive(struct __sk_buff *skb, struct packet *packet, bool is_from_pod)
 {
-	if (!packet || skb->pkt_type != PACKET_HOST || skb->vlan_present ||
+	if (skb->pkt_type != PACKET_HOST || skb->vlan_present ||
 	    !shared_in_range(&packet->key.tuple, 0))
 		return TO_KERNEL;
 	packet->key.device = skb->ifindex;
@@ -131,8 +131,8 @@ INLINE int learn(struct __sk_buff *skb, struct receipt *receipt, const struct pa
 		return TO_KERNEL;
 	}
 	fate.tuple = packet->key.tuple;
-	fate.until_ns = bpf_ktime_get_coarse_ns() +
-			(fate.tuple.protocol == IPPROTO_TCP ? TCP_MS : UDP_MS) * 1000000ull;
+	fate.until = bpf_jiffies64() +
+		     (fate.tuple.protocol == IPPROTO_TCP ? TCP_MS : UDP_MS) * shared.hertz / 1000;
 	fate.generation = receipt->generation;
 	fate.device = skb->ifindex;
 	fate.size = packet->size > FITS_ANY_ROUTE ? packet->size : FITS_ANY_ROUTE;

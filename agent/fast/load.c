@@ -9,7 +9,6 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/syscall.h>
-#include <sys/utsname.h>
 #include <unistd.h>
 
 static const char *const programs[EBPF_FDS] = {
@@ -43,14 +42,6 @@ static int check_capabilities(struct err *err)
 			  lacking + strlen(", "));
 }
 
-/* Older kernels might load the programs, but we have had none to test them on. */
-static bool is_kernel_recent(void)
-{
-	struct utsname system;
-
-	return uname(&system) == 0 && strverscmp(system.release, "6.1") >= 0;
-}
-
 /* Stores duplicates of the program and map descriptors in `ret`, and then frees the libbpf object
  * to save memory. Freeing it closes the original descriptors. */
 static int keep_descriptors(struct bpf_object *object, int ret[static EBPF_FDS], struct err *err)
@@ -77,11 +68,8 @@ int load_programs(int ret_fds[static EBPF_FDS], bool verbose, struct err *err)
 {
 	LIBBPF_OPTS(bpf_object_open_opts, options, .object_name = "weft");
 	struct bpf_object *object;
-	int result;
+	int result = check_capabilities(err);
 
-	if (!is_kernel_recent())
-		return err_refuse(err, EBPF_UNSUPPORTED, "the eBPF programs need Linux 6.1");
-	result = check_capabilities(err);
 	if (result < 0)
 		return result;
 	if (!verbose)

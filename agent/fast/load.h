@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Loads the eBPF programs with libbpf. This needs certain capabilities, and Linux 6.1 or later with
- * eBPF enabled. Nothing is attached or pinned here, so the programs exist only as long as a
- * descriptor or a tc filter refers to them.
+ * Loads the eBPF programs with libbpf. This needs certain capabilities, and a kernel with eBPF
+ * enabled. Nothing is attached or pinned here, so the programs exist only as long as a descriptor
+ * or a tc filter refers to them.
  */
 #include <stddef.h>
 

@@ -19,10 +19,8 @@
 #include "weft/ebpf.h"
 #include "weft/net.h"
 
-#define INLINE static __always_inline
-/* The verifier checks a global function once rather than at every call, but requires it to test its
- * pointer arguments for NULL. */
-#define GLOBAL      __noinline
+#define INLINE      static __always_inline
+#define NOINLINE    static __noinline
 
 #define FIELD(name) __builtin_offsetof(struct __sk_buff, name)
 #define WORDS(of)   (sizeof((of)->words) / sizeof(__u64))
@@ -254,10 +252,8 @@ INLINE void packet_set_word(struct __sk_buff *skb, const union tuple *tuple, __u
 }
 
 /* Applies NAT by rewriting the packet's addresses and ports from `was` to `is`. */
-GLOBAL int packet_translate(struct __sk_buff *skb, const union tuple *was, const union tuple *is)
+NOINLINE void packet_translate(struct __sk_buff *skb, const union tuple *was, const union tuple *is)
 {
-	if (!was || !is)
-		return 0;
 #pragma unroll
 	for (int end = 0; end < 2; end++) {
 		__u32 field = offsetof(struct ipv6hdr, saddr) + 16 * end;
@@ -275,7 +271,6 @@ GLOBAL int packet_translate(struct __sk_buff *skb, const union tuple *was, const
 	}
 	packet_set_word(skb, was, was->ipv6 ? sizeof(struct ipv6hdr) : sizeof(struct iphdr),
 			*(const __be32 *)was->ports, *(const __be32 *)is->ports);
-	return 0;
 }
 
 INLINE bool packet_set_macs(struct __sk_buff *skb, const struct ether *like)

@@ -68,13 +68,12 @@ CODE_NAMES(pod_status_name, POD_STATUS_LIST)
 	X(FAST_PATH_UNKNOWN, "") \
 	X(FAST_PATH_OFF, "off") \
 	X(FAST_PATH_NOT_LOADED, "not_loaded") \
-	X(FAST_PATH_OLD_KERNEL, "old_kernel") \
+	X(FAST_PATH_EBPF_NO_SYSCTLS, "ebpf_no_sysctls") \
 	X(FAST_PATH_EBPF, "ebpf") \
 	X(FAST_PATH_EBPF_NOT_PERMITTED, "ebpf_not_permitted") \
 	X(FAST_PATH_EBPF_REFUSED, "ebpf_refused") \
 	X(FAST_PATH_EBPF_FAILED, "ebpf_failed") \
-	X(FAST_PATH_EBPF_IPSEC, "ebpf_ipsec") \
-	X(FAST_PATH_EBPF_NO_SYSCTLS, "ebpf_no_sysctls")
+	X(FAST_PATH_EBPF_IPSEC, "ebpf_ipsec")
 enum fast_path { FAST_PATH_LIST(CODE_ENUM) };
 CODE_NAMES(fast_path_name, FAST_PATH_LIST)
 

@@ -13,7 +13,7 @@
 #include <stdbool.h>
 
 /* The version of the layouts in this file. The agent rejects programs with a different version. */
-#define EBPF_VERSION 4
+#define EBPF_VERSION 5
 
 enum { EBPF_DOUBTS = 4096, EBPF_VETHS = 4096, EBPF_CPUS = 1024 }; /* all must be powers of two */
 
@@ -57,6 +57,7 @@ struct ebpf_shared {
 	struct ebpf_node node;
 	/* An odd random number for hashing. Entries written under another secret are not found. */
 	__u64 secret;
+	__u32 hertz; /* the kernel's jiffies per second */
 	/* Each entry records the generation in which its packet entered the kernel. It is valid
 	 * only while that is at least the `doubts` of both of its pods, indexed by their IPv4
 	 * addresses modulo the array's size. */
@@ -106,6 +107,5 @@ struct ebpf_offer {
 	__u32 error; /* an errno, or 0 if the descriptors are attached */
 };
 
-#define EBPF_IPSEC       EKEYREJECTED
-#define EBPF_NO_SYSCTLS  EROFS
-#define EBPF_UNSUPPORTED ENOSYS
+#define EBPF_IPSEC      EKEYREJECTED
+#define EBPF_NO_SYSCTLS EROFS

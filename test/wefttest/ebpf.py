@@ -255,6 +255,8 @@ def check_numbers(client, far):
         before = on_tunnel(client.node)
         wait_open(client, far)
         return on_tunnel(client.node) - before < 50
+    if os.uname().release.startswith("5.10."):  # eBPF can add them since 5.13
+        return
     wait_until(is_wrapping, WAIT_S, "eBPF adding the tunnel's headers")
     with tap(far.node) as wire, Pair(client, far) as pair, one_processor():
         wire.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, 16 << 20)

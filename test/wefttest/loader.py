@@ -5,7 +5,7 @@ import os
 import re
 
 from wefttest.layout import TOOLS
-from wefttest.wait import NotYet, wait_until
+from wefttest.wait import EMULATED, NotYet, wait_until
 
 PROGRAM = "agent/fast/weft-fast"
 CAPABILITIES = ("bpf", "perfmon", "net_admin")
@@ -34,6 +34,8 @@ class Loader:
 
     def start(self, capabilities=CAPABILITIES, prefix=()):
         allowed = "".join(f",+{name}" for name in (*capabilities, "dac_override"))
+        if EMULATED:  # as its unit does, for Linux 5.10
+            prefix = (*prefix, "prlimit", "--memlock=unlimited")
         with open(self.log, "wb") as log:
             self.process = self.node.popen(*prefix, "setpriv", "--no-new-privs", "--inh-caps=-all",
                                            f"--bounding-set=-all{allowed}", f"{TOOLS}/weft-fast",

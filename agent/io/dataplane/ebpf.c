@@ -15,7 +15,9 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/random.h>
+#include <sys/utsname.h>
 #include <sys/vfs.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/array.h"
@@ -277,11 +279,21 @@ static bool examine_link(struct netlink *route, struct ebpf_link *link)
 	return true;
 }
 
+/* Old kernels leave the packets that skip a veth out of the pod's counters, which monitoring
+ * reads. */
+static bool counts_skipping_packets(void)
+{
+	struct utsname host;
+
+	return uname(&host) == 0 && strverscmp(host.release, "6.1") >= 0;
+}
+
 static void publish_veth(struct ebpf *ebpf, const struct dataplane_pod *pod)
 {
 	uint32_t ifindex = pod->filters.ifindex;
+	bool may_skip = pod->filters.may_bypass && counts_skipping_packets();
 
-	ebpf->shared->skippable[ifindex % EBPF_VETHS] = pod->filters.may_bypass ? ifindex : 0;
+	ebpf->shared->skippable[ifindex % EBPF_VETHS] = may_skip ? ifindex : 0;
 }
 
 bool ebpf_follow_pod(struct ebpf *ebpf, struct dataplane_pod *pod)
@@ -416,6 +428,15 @@ static struct ebpf_shared *map_shared(int fd)
 	return memory == MAP_FAILED ? NULL : memory;
 }
 
+/* The coarse clock advances once per jiffy. */
+static uint32_t kernel_hertz(void)
+{
+	struct timespec jiffy = { 0 };
+
+	clock_getres(CLOCK_MONOTONIC_COARSE, &jiffy);
+	return jiffy.tv_nsec ? (uint32_t)((1000000000 + jiffy.tv_nsec / 2) / jiffy.tv_nsec) : 0;
+}
+
 int ebpf_new(struct dataplane *dp, const int fds[static EBPF_FDS], const uint32_t traced[static 2],
 	     struct ebpf **ret, struct err *err)
 {
@@ -431,6 +452,7 @@ int ebpf_new(struct dataplane *dp, const int fds[static EBPF_FDS], const uint32_
 	/* The cache may hold entries from the time of another agent. A new secret voids them. */
 	memset(ebpf.shared, 0, sizeof(*ebpf.shared));
 	ebpf.shared->secret = secret | 1;
+	ebpf.shared->hertz = kernel_hertz();
 	for (size_t i = 0; i < dp->pods.n; i++)
 		dp->pods.by[POD_TABLE_BY_LINK].items[i]->filters = (struct ebpf_link){ 0 };
 	*ret = dp->ebpf = xmemdup(&ebpf, sizeof(ebpf));

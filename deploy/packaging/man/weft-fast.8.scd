@@ -20,9 +20,9 @@ on the wire, so nodes with and without weft-fast can be mixed.
 Under systemd, weft-fast starts together with weftd.service. To check that it
 works, look at the "fast path" line of *weftctl status -v*.
 
-It needs Linux 6.1 or later, and the capabilities CAP_BPF, CAP_PERFMON,
-CAP_NET_ADMIN and CAP_DAC_OVERRIDE. If it exits or cannot load the programs, pod
-traffic continues without eBPF.
+It needs the capabilities CAP_BPF, CAP_PERFMON, CAP_NET_ADMIN and
+CAP_DAC_OVERRIDE. If it exits or cannot load the programs, pod traffic continues
+without eBPF.
 
 Conntrack misses most packets on the fast path. So that it tolerates this,
 weft-fast raises two sysctls in _/proc/sys/net/netfilter_ for the whole host:

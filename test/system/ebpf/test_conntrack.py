@@ -40,7 +40,8 @@ PORTS = iter(range(1000, 2000))
 @pytest.fixture(scope="module", params=[
     "this-kernel",
     *(pytest.param(kernel, marks=pytest.mark.guest(kernel=kernel))
-      for kernel in ("6.1", "6.12"))])
+      for kernel in ("6.1", "6.12")),
+    pytest.param("5.10", marks=[pytest.mark.guest(kernel="5.10"), pytest.mark.search("variants")])])
 def node():
     with Cluster(1, start=False) as cluster:
         cluster.nodes[0].nft(RULES)

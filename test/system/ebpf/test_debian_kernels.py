@@ -19,7 +19,8 @@ RTMGRP_IPV4_ROUTE = 0x40
 
 @pytest.fixture(scope="module", params=[
     pytest.param("any-kernel", marks=pytest.mark.kernel("ebpf", "wireguard")),
-    pytest.param("6.1", marks=pytest.mark.guest(kernel="6.1"))])  # an older verifier
+    pytest.param("6.1", marks=pytest.mark.guest(kernel="6.1")),  # an older verifier
+    pytest.param("5.10", marks=[pytest.mark.guest(kernel="5.10"), pytest.mark.search("variants")])])
 def scene():
     ebpf.skip_unless_built()
     with DualCluster(2, ebpf.FLAGS, wants=["weft-dns"]) as cluster:

@@ -18,7 +18,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.25)]
 
 # Another program's: it matches nothing.
 FOREIGN = "filter add dev eth0 ingress prio 7 protocol ip u32 match ip dst 203.0.113.1 flowid :1"
-OFFER = struct.pack("II", 4, 0)
+OFFER = struct.pack("II", 5, 0)
 USUAL, RAISED = map(list, zip(*SYSCTLS.values()))
 
 
@@ -41,19 +41,6 @@ def loaders(pods):
 
 def wait_fast_path(node, code):
     node.agent.wait_status(lambda status: status["kernel"]["fast_path"] == code, code)
-
-
-def test_old_kernel_is_named_and_is_no_fault(loaders, pods):
-    loader, node = loaders[0], loaders[0].node
-    loader.start(prefix=("setarch", "--uname-2.6"))
-    wait_fast_path(node, "old_kernel")
-    status = node.agent.status()
-    assert (status["faults"], status["warnings"]) == ([], [])
-    assert "Linux 6.1" in node.weftctl("status", "-v")
-    with Pair(*pods) as pair:
-        pair.echo()
-    loader.stop()
-    wait_fast_path(node, "not_loaded")
 
 
 def test_missing_capabilities_and_wrong_offers_are_named(loaders):

@@ -59,7 +59,7 @@ def pytest_addoption(parser):
     add("--cores", type=float, default=len(os.sched_getaffinity(0)), metavar="N",
         help="use only so many cores")
     add("--coverage", action="store_true", help="use a build that counts the lines that run")
-    add("--guest", metavar="KERNEL", help="run the tests on Debian's kernel 6.1 or 6.12, in QEMU")
+    add("--guest", metavar="KERNEL", help="run the tests on Debian's kernel 5.10, 6.1 or 6.12")
     add("--prepare", action="store_true", help="first download and build, as test/run does")
     add("--report-lines", action="store_true", help="internal: report to the pytest of the host")
 

@@ -18,6 +18,8 @@ from weftbuild import caches
 from wefttest import Skip
 
 NAMES = ("6.1", "6.12")
+OLDEST, ITS_RELEASE = "5.10", "bullseye"  # only for searches, since Debian may withdraw it
+KNOWN = (OLDEST, *NAMES)
 DEFAULT = os.environ.get("WEFT_VM_KERNEL", "6.12")
 NEEDED = ("qemu-system-x86_64", "busybox", "depmod", "modprobe", "apt-get", "dpkg-deb", "zstd")
 # The modules that a guest can use. Nearly all others are drivers of hardware.
@@ -36,13 +38,29 @@ def output(*argv, cwd=None):
     return done.stdout
 
 
+def use_release(release, directory):
+    """Returns options that make apt see this release, from the machine's mirror, and no other."""
+    mirror = output("apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian").split()
+    if not mirror:
+        raise Skip(f"apt knows no mirror of Debian, from which to get {release}")
+    write_file(f"{directory}/sources.list", f"deb {mirror[0]} {release} main\n".encode())
+    os.mkdir(f"{directory}/lists")
+    options = [f"-oDir::Etc::SourceList={directory}/sources.list", "-oDir::Etc::SourceParts=-",
+               f"-oDir::State::Lists={directory}/lists", f"-oDir::Cache={directory}",
+               f"-oDir::State::status={os.devnull}"]
+    output("apt-get", *options, "update")
+    return options
+
+
 def download(name, directory):
     """A release's own kernel is behind the second package, and a newer one behind the first. The
     cloud kernels cannot mount the host's files (9p)."""
-    known = output("apt-cache", "depends", f"linux-image-{name}-amd64", "linux-image-amd64")
+    options = use_release(ITS_RELEASE, directory) if name == OLDEST else []
+    known = output("apt-cache", *options, "depends", f"linux-image-{name}-amd64",
+                   "linux-image-amd64")
     if not (found := re.search(rf"Depends: (linux-image-{re.escape(name)}\.\S+)", known)):
         raise Skip(f"this release of the distribution has no package of Linux {name}")
-    output("apt-get", "download", found[1], cwd=directory)
+    output("apt-get", *options, "download", found[1], cwd=directory)
     return glob.glob(os.path.join(directory, "*.deb"))[0]
 
 
@@ -94,7 +112,7 @@ def unpack(package, scratch, out):
 
 
 class Kernel:
-    """`name` is one of NAMES, or the path of any other linux-image package. Raises Skip if
+    """`name` is one of KNOWN, or the path of any other linux-image package. Raises Skip if
     this machine cannot have the kernel."""
 
     def __init__(self, name=DEFAULT):
@@ -103,15 +121,15 @@ class Kernel:
         if lacking := [program for program in NEEDED if not shutil.which(program)]:
             raise Skip(f"{', '.join(lacking)} not installed: run "
                        "deploy/packaging/install-packages qemu once")
-        if name not in NAMES and not os.path.isfile(name):
-            raise Skip(f"kernel {name} is unknown: name {', '.join(NAMES)} or a .deb file")
+        if name not in KNOWN and not os.path.isfile(name):
+            raise Skip(f"kernel {name} is unknown: name {', '.join(KNOWN)} or a .deb file")
         cache = os.path.join(caches.root("vm"), "kernels")
         self.top = os.path.join(cache, f"{os.path.basename(name)}-{caches.key('', [__file__])}")
         with caches.locked(cache):  # not the lock of the disk, which takes minutes to make
             if not os.path.isdir(self.top):
                 with caches.appearing(self.top) as out, \
                         tempfile.TemporaryDirectory(dir=out) as scratch:
-                    unpack(download(name, scratch) if name in NAMES else name, scratch, out)
+                    unpack(download(name, scratch) if name in KNOWN else name, scratch, out)
         self.version, = os.listdir(os.path.join(self.top, "lib", "modules"))
         self.image = os.path.join(self.top, "image")
 

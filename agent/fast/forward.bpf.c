@@ -123,7 +123,7 @@ INLINE int learn(struct __sk_buff *skb, struct receipt *receipt, const struct pa
 	union fate fate = { 0 };
 
 	receipt->skb = NULL;
-	if (!is_example(skb, &receipt->packet, packet)) {
+	if (receipt->had_mark || !is_example(skb, &receipt->packet, packet)) {
 		/* An older packet of the same batch may have written an entry meanwhile. */
 		struct cache_place place = cache_find(&receipt->packet.key);
 
@@ -209,11 +209,23 @@ SEC("tc") int weft_from_underlay(struct __sk_buff *skb)
 								  : TO_KERNEL;
 }
 
+/* The VXLAN device routes by the mark, and a host's routing rule might take ours for its own. */
+INLINE void remove_our_mark(struct __sk_buff *skb)
+{
+	struct receipt *receipt = receipt_of(skb);
+
+	skb->mark = 0;
+	if (receipt)
+		receipt->had_mark = true;
+}
+
 /* The egress filter for host veths and the tunnel. */
 SEC("tc") int weft_to_link(struct __sk_buff *skb)
 {
 	struct packet test = { 0 };
 
+	if (skb->mark == EBPF_MARK_KEEP_SLOW)
+		remove_our_mark(skb);
 	if (!is_left_to_underlay(skb))
 		return skb->tc_index
 			       ? leave_plain(skb, ETH_HLEN, skb->ifindex != shared.node.tunnel)

@@ -20,7 +20,7 @@ struct receipt {
 	const struct __sk_buff *skb;
 	struct packet packet;
 	__u32 generation;
-	bool is_from_pod, began_in_socket;
+	bool is_from_pod, began_in_socket, had_mark;
 };
 
 struct receipts {
@@ -71,8 +71,9 @@ INLINE int receipt_issue(struct __sk_buff *skb, const struct packet *packet, boo
 	barrier_var(number); /* keeps clang from optimising away a bound that the verifier needs */
 	number %= RECEIPTS;
 	/* A packet from a tun or tap device has a socket too, but one without a family. */
-	ours->all[number] = (struct receipt){ skb, *packet, shared.generation, is_from_pod,
-					      sock && sock->family != 0 };
+	ours->all[number] = (struct receipt){
+		skb, *packet, shared.generation, is_from_pod, sock && sock->family != 0, false
+	};
 	skb->tc_index = receipt_index(number);
 	if (is_from_pod && tuple->ipv6 && tuple->protocol == IPPROTO_UDP && !receipt_make_room(skb))
 		return TC_ACT_SHOT;

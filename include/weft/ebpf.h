@@ -24,6 +24,10 @@ enum {
 	EBPF_TEST_PRIORITY = 0x77650000,  /* encapsulate this packet in the same way */
 };
 
+/* The programs learn nothing from a packet that has any mark. Weft's rules set this one for that
+ * purpose alone, and the programs remove it again. */
+enum { EBPF_MARK_KEEP_SLOW = 0x59 };
+
 struct ebpf_node {
 	__u32 range, range_size; /* the pod range, in host byte order */
 	__u32 tunnel;            /* the ifindex of the VXLAN device */

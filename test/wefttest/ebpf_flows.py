@@ -403,6 +403,21 @@ def check_marks(nodes, client, far):
         client.node.nft("delete table inet own")
 
 
+def check_routing_by_marks(nodes, client, far):
+    """A host with two uplinks copies conntrack's marks to the packets, and routes by them."""
+    node, rules = client.node, [f"fwmark {1 << bit}/{1 << bit} unreachable" for bit in range(8)]
+    node.nft("table inet uplinks { chain c { type filter hook prerouting priority mangle; "
+             "meta mark set ct mark; }; }")
+    node.ip("\n".join(f"rule add {rule}" for rule in rules))
+    try:
+        flow = connect(dials(client, far)[0])
+        wait_bypassing(nodes, flow)
+        close(flow)
+    finally:
+        node.ip("\n".join(f"rule del {rule}" for rule in rules))
+        node.nft("delete table inet uplinks")
+
+
 def check_new_backend(client, near, far):
     """kube-proxy moves a flow of UDP by deleting its conntrack entry, which nobody announces."""
     node, dial = client.node, services(client, far)[1]
@@ -702,6 +717,7 @@ STEPS = {
     "invalid_example": lambda s: check_invalid_example(s.nodes, s.client, s.far),
     "held_packets": lambda s: check_held_packets(*s.pods),
     "marks": lambda s: check_marks(s.nodes, s.client, s.far),
+    "routing_by_marks": lambda s: check_routing_by_marks(s.nodes, s.client, s.far),
     "new_backend": lambda s: check_new_backend(*s.pods),
     "loss": lambda s: check_loss(s.cluster, s.client, s.far),
     "services": lambda s: check_services(s.nodes, *s.pods),

@@ -24,10 +24,6 @@ enum {
  * lets the packet through the firewall. The marks are removed afterwards, and avoid the bits that
  * kube-proxy, portmap, Calico, Cilium and Tailscale use. */
 enum { MARK_TO_GATEWAY = 0x57, MARK_AT_GATEWAY = 0x58 };
-/* The fast path learns nothing from a packet that has any mark. This one has no other effect. */
-enum { MARK_KEEP_SLOW = 0x59 };
-/* The conntrack mark of a TCP connection that may take the fast path. */
-enum { MARK_MISLED = 0x5a };
 
 /* ---- the entries that the ledger stores */
 

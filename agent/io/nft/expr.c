@@ -438,19 +438,36 @@ void nft_set_mark(struct nftnl_rule *rule, uint32_t mark)
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_META_SREG, NFT_REG_1);
 }
 
-void nft_match_ct_mark(struct nftnl_rule *rule, uint32_t mark)
+/* The kernel keeps a connection's 128 labels as a bitmap in its own byte order. */
+struct ct_labels {
+	unsigned long words[128 / (8 * sizeof(long))];
+};
+
+static struct ct_labels only_label(unsigned label)
 {
-	nft_load_ct(rule, NFT_CT_MARK, NFT_REG_1);
-	nft_compare(rule, NFT_CMP_EQ, &mark, sizeof(mark));
+	struct ct_labels labels = { 0 };
+
+	labels.words[label / (8 * sizeof(long))] = 1ul << label % (8 * sizeof(long));
+	return labels;
 }
 
-void nft_set_ct_mark(struct nftnl_rule *rule, uint32_t mark)
+void nft_match_ct_label(struct nftnl_rule *rule, unsigned label)
 {
+	struct ct_labels labels = only_label(label);
+
+	nft_load_ct(rule, NFT_CT_LABELS, NFT_REG_1);
+	nft_mask(rule, NFT_REG_1, &labels, sizeof(labels));
+	nft_compare(rule, NFT_CMP_NEQ, &(struct ct_labels){ 0 }, sizeof(labels));
+}
+
+void nft_add_ct_label(struct nftnl_rule *rule, unsigned label)
+{
+	struct ct_labels labels = only_label(label);
 	struct nftnl_expr *expr;
 
-	nft_load_constant(rule, &mark, sizeof(mark));
+	nft_load_constant(rule, &labels, sizeof(labels));
 	expr = nft_add_expr(rule, "ct");
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_KEY, NFT_CT_MARK);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_KEY, NFT_CT_LABELS);
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_CT_SREG, NFT_REG_1);
 }
 

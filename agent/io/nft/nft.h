@@ -116,7 +116,7 @@ enum { NFT_LOG_GROUP = 6785 };
 /* Optional nftables features. A rule is left out if it needs one that the kernel lacks. */
 enum nft_part {
 	NFT_PART_CONNTRACK,
-	NFT_PART_CT_MARK,
+	NFT_PART_CT_LABEL,
 	NFT_PART_NAT,
 	NFT_PART_ADDRESS_NAT, /* NAT to a specific address (module nft_nat) */
 	NFT_PART_FIB,
@@ -214,8 +214,8 @@ void nft_load_ip(struct nftnl_rule *rule, uint32_t field, uint8_t len);
 void nft_match_unfragmented(struct nftnl_rule *rule, uint8_t len);
 void nft_match_meta_u32(struct nftnl_rule *rule, uint32_t key, uint32_t op, uint32_t value);
 void nft_set_mark(struct nftnl_rule *rule, uint32_t mark);
-void nft_match_ct_mark(struct nftnl_rule *rule, uint32_t mark);
-void nft_set_ct_mark(struct nftnl_rule *rule, uint32_t mark);
+void nft_match_ct_label(struct nftnl_rule *rule, unsigned label);
+void nft_add_ct_label(struct nftnl_rule *rule, unsigned label); /* No rule can remove one. */
 /* Inverts the highest bit of TCP's sequence and acknowledgement numbers. */
 void nft_flip_tcp_numbers(struct nftnl_rule *rule);
 /* Matches packets that kube-proxy has marked for masquerading. */

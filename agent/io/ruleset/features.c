@@ -28,8 +28,8 @@ static void put_sample(struct netlink_batch *batch, enum nft_part part)
 						     .priority = NF_IP_PRI_NAT_SRC };
 	if (part == NFT_PART_CONNTRACK) {
 		nft_match_direction(rule, 0);
-	} else if (part == NFT_PART_CT_MARK) {
-		nft_match_ct_mark(rule, 0);
+	} else if (part == NFT_PART_CT_LABEL) {
+		nft_match_ct_label(rule, 0);
 	} else if (part == NFT_PART_NAT) {
 		nft_add_expr(rule, "masq");
 	} else if (part == NFT_PART_ADDRESS_NAT) {
@@ -70,14 +70,14 @@ static bool part_is_missing(struct netlink *nl, enum nft_part part)
 
 static bool part_is_used(const struct ruleset_settings *settings, enum nft_part part)
 {
-	if (part == NFT_PART_CT_MARK)
+	if (part == NFT_PART_CT_LABEL)
 		return settings->is_tolerant;
 	return part != NFT_PART_LOG || settings->filtering || settings->config->names;
 }
 
 bool features_suit_ebpf(const bool lacks[NFT_PARTS])
 {
-	return !lacks[NFT_PART_CONNTRACK] && !lacks[NFT_PART_CT_MARK] && !lacks[NFT_PART_REWRITE];
+	return !lacks[NFT_PART_CONNTRACK] && !lacks[NFT_PART_CT_LABEL] && !lacks[NFT_PART_REWRITE];
 }
 
 /*

@@ -26,6 +26,7 @@
 #include "base/array.h"
 #include "io/ruleset/ruleset.h"
 #include "weft/containers.h"
+#include "weft/ebpf.h"
 #include "weft/net.h"
 
 /* ---- conditions: a set, chain or rule exists only while all of its conditions hold */
@@ -349,7 +350,7 @@ enum keyword {
 	CT_UNTRACKED,
 	CT_NONE,           /* the packet is invalid or untracked */
 	CT_NEEDS_EACH_ONE, /* a helper or a SYN proxy must see every packet of the flow */
-	CT_MISLED,         /* MISLEAD has applied to the connection */
+	CT_LABEL,
 	/* Statements. */
 	ACCEPT,
 	RETURN,
@@ -368,10 +369,9 @@ enum keyword {
 	DNAT_HOST_PORT,
 	DNAT_TO_WEFT_DNS, /* takes OVERLAY_IP or LOOPBACK as the new destination */
 	/* Statements for the fast path. */
-	KEEP_SLOW,   /* gives the packet a mark, unless it has one */
-	MISLEAD,     /* moves TCP's numbers by 2 GiB; doing it twice restores them */
-	NOTE_MISLED, /* gives the connection a mark, unless it has one */
-	FORGET_MISLED,
+	KEEP_SLOW, /* gives the packet a mark, unless it has one */
+	MISLEAD,   /* moves TCP's numbers by 2 GiB; doing it twice restores them */
+	ADD_LABEL,
 	/* Statements for relays and probes. REFLECT, RESTORE_PROBE_PORT and SET_... edit each
 	 * packet's header directly. Unlike NAT, they keep no state in conntrack. */
 	COUNT_RELAYED,
@@ -390,6 +390,9 @@ enum { IS = NFT_CMP_EQ, NOT = NFT_CMP_NEQ, STEPS_MAX = 7, NEW_FLOW_MS = 2000 };
 /* The large clouds allow a whole virtual machine about as many queries. */
 enum { DNS_PER_SECOND = 1000, DNS_AT_ONCE = 200 };
 enum { DNS_PACKET_MAX = 511 }; /* also a mask; a query with the longest name has under 400 bytes */
+/* Conntrack labels of the TCP connections that may take the fast path. A conntrack mark would not
+ * do, because many hosts copy it to the packets, and route by it. */
+enum { MISLED = 118, CLOSING = 119 };
 
 struct step {
 	uint8_t keyword, operand, op; /* `op` is IS (the default) or NOT, which negates a match */
@@ -495,7 +498,7 @@ static const struct row {
 	  { { TCP_WITH, TH_SYN | TH_ACK }, { SADDR, RANGE }, { DADDR, RANGE }, { MISLEAD } } },
 	{ "after_conntrack", "restore them", FAST_PATH | DUAL,
 	  { { TCP_WITH, TH_SYN | TH_ACK }, { SADDR, RANGE }, { DADDR, RANGE }, { MISLEAD },
-	    { NOTE_MISLED } } },
+	    { ADD_LABEL, MISLED } } },
 
 	/* A member's source address proves nothing on a link where anybody can write it, such as a
 	 * public link or Docker's bridge. Before reassembly, fragments could hide the port. */
@@ -695,10 +698,12 @@ static const struct row {
 	  { { CT_NEEDS_EACH_ONE }, { DADDR, RANGE }, { KEEP_SLOW } } },
 	/* If conntrack missed the last ACK, it would take a new connection with the same ports for
 	 * the end of this one. */
-	{ "forward", "conntrack must see a connection close", FAST_PATH,
-	  { { TCP_WITH, TH_FIN }, { CT_MISLED }, { FORGET_MISLED } } },
+	{ "forward", "a connection begins to close", FAST_PATH,
+	  { { TCP_WITH, TH_FIN }, { CT_LABEL, MISLED }, { ADD_LABEL, CLOSING } } },
+	{ "forward", "conntrack must see it close", FAST_PATH,
+	  { { CT_LABEL, CLOSING }, { KEEP_SLOW } } },
 	{ "forward", "conntrack may miss packets", FAST_PATH,
-	  { { CT_MISLED }, { ACCEPT } } },
+	  { { CT_LABEL, MISLED }, { ACCEPT } } },
 	{ "forward", "conntrack follows the sequence numbers", FAST_PATH | DUAL,
 	  { { TCP_WITH, TH_ACK }, { DADDR, RANGE }, { KEEP_SLOW } } },
 
@@ -1382,8 +1387,8 @@ static void add_conntrack_match(struct nftnl_rule *rule, const struct step *step
 	case CT_UNTRACKED:
 		nft_match_ct_bits(rule, NFT_CT_STATE, NF_CT_STATE_UNTRACKED_BIT, true);
 		break;
-	case CT_MISLED:
-		nft_match_ct_mark(rule, MARK_MISLED);
+	case CT_LABEL:
+		nft_match_ct_label(rule, step->operand);
 		break;
 	case CT_NONE:
 		nft_match_ct_bits(rule, NFT_CT_STATE, none, true);
@@ -1436,16 +1441,12 @@ static void add_fast_path_statement(struct nftnl_rule *rule, const struct step *
 	case MISLEAD:
 		nft_flip_tcp_numbers(rule);
 		break;
-	case NOTE_MISLED:
-		nft_match_ct_mark(rule, 0);
-		nft_set_ct_mark(rule, MARK_MISLED);
-		break;
-	case FORGET_MISLED:
-		nft_set_ct_mark(rule, 0);
+	case ADD_LABEL:
+		nft_add_ct_label(rule, step->operand);
 		break;
 	case KEEP_SLOW:
 		nft_match_meta_u32(rule, NFT_META_MARK, IS, 0);
-		nft_set_mark(rule, MARK_KEEP_SLOW);
+		nft_set_mark(rule, EBPF_MARK_KEEP_SLOW);
 		break;
 	default:
 		assert(false && "not a statement for the fast path");

@@ -17,7 +17,8 @@ union fate {
 	struct {
 		union tuple tuple; /* the addresses and ports after NAT */
 		struct ebpf_head head;
-		__u64 until; /* in jiffies */
+		__u32 learnt_at; /* in jiffies */
+		__u32 priority;  /* selects the class of a qdisc */
 		__u32 generation;
 		__u32 device; /* the ifindex through which the packet left */
 		__u16 size;   /* packets up to this size are known to fit the route */

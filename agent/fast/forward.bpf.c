@@ -24,6 +24,13 @@ enum { FITS_ANY_ROUTE = 576 }; /* the lowest MTU that the agent gives to a route
 
 /* ---- at ingress: carrying a packet */
 
+INLINE bool is_fresh(const union fate *fate)
+{
+	__u64 age = (__u32)(bpf_jiffies64() - fate->learnt_at);
+
+	return age * 1000 < (fate->tuple.protocol == IPPROTO_TCP ? TCP_MS : UDP_MS) * shared.hertz;
+}
+
 /*
  * The kernel flags a packet that it has merged on arrival (GRO) as a tunnel packet, and no eBPF
  * helper clears that flag. It does no harm in a socket, but a pod could not forward the packet.
@@ -34,8 +41,7 @@ enum { FITS_ANY_ROUTE = 576 }; /* the lowest MTU that the agent gives to a route
 INLINE bool may_carry(const struct __sk_buff *skb, const struct packet *packet,
 		      const union fate *fate)
 {
-	return packet->size <= fate->size && packet->dscp == fate->dscp &&
-	       bpf_jiffies64() < fate->until &&
+	return packet->size <= fate->size && packet->dscp == fate->dscp && is_fresh(fate) &&
 	       !shared_doubts(packet->key.tuple.ips[0], fate->generation) &&
 	       !shared_doubts(fate->tuple.ips[1], fate->generation) &&
 	       (packet->at != VXLAN_LEN || !skb->gso_size || fate->ends_in_socket) &&
@@ -54,6 +60,7 @@ NOINLINE int carry(struct __sk_buff *skb, const struct packet *packet, const uni
 	packet_set_ttl_and_ecn(skb, packet, packet->ttl - 1);
 	if (!same_words(packet->key.tuple.words, fate->tuple.words, WORDS(&fate->tuple)))
 		packet_translate(skb, &packet->key.tuple, &fate->tuple);
+	skb->priority = fate->priority;
 	shared_count(fate->counter, 1);
 	if (fate->is_wrapped) {
 		int verdict = vxlan_send(skb, packet, &fate->head, device);
@@ -94,7 +101,8 @@ NOINLINE int arrive(struct __sk_buff *skb, struct packet *packet, bool is_from_p
 
 /* Returns true if carry() would have done the same to the packet as the kernel, and if the packet
  * can speak for those that follow. A mark may steer a packet in ways that we cannot repeat, and
- * Weft's own rules mark the packets that conntrack has rejected, or must see all of. */
+ * Weft's own rules mark the packets that conntrack has rejected, or must see all of. Learning from
+ * the SYN-ACK spares the server's first reply the kernel's path. */
 INLINE bool is_example(const struct __sk_buff *skb, const struct packet *was,
 		       const struct packet *is)
 {
@@ -131,8 +139,8 @@ INLINE int learn(struct __sk_buff *skb, struct receipt *receipt, const struct pa
 		return TO_KERNEL;
 	}
 	fate.tuple = packet->key.tuple;
-	fate.until = bpf_jiffies64() +
-		     (fate.tuple.protocol == IPPROTO_TCP ? TCP_MS : UDP_MS) * shared.hertz / 1000;
+	fate.learnt_at = bpf_jiffies64();
+	fate.priority = skb->priority;
 	fate.generation = receipt->generation;
 	fate.device = skb->ifindex;
 	fate.size = packet->size > FITS_ANY_ROUTE ? packet->size : FITS_ANY_ROUTE;

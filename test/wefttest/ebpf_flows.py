@@ -418,6 +418,22 @@ def check_routing_by_marks(nodes, client, far):
         node.nft("delete table inet uplinks")
 
 
+def check_priority(nodes, client, far):
+    """The firewall sorts a flow into a class of the card's qdisc."""
+    node, dial = client.node, dials(client, far)[0]
+    node.run("tc", *"qdisc add dev eth0 root handle 1: htb".split())
+    node.run("tc", *"class add dev eth0 parent 1: classid 1:10 htb rate 1gbit".split())
+    node.nft("table inet shaping { chain c { type filter hook forward priority 0; "
+             f'tcp dport {dial.port} meta priority set "1:10"; }}; }}')
+    wait_bypassing(nodes, flow := connect(dial))
+    echo(*[flow] * 200)
+    close(flow)
+    counts = node.run("tc", *"-s class show dev eth0".split())
+    node.nft("delete table inet shaping")
+    node.run("tc", *"qdisc del dev eth0 root".split())
+    assert int(re.search(r"(\d+) pkt", counts)[1]) > 200, counts
+
+
 def check_new_backend(client, near, far):
     """kube-proxy moves a flow of UDP by deleting its conntrack entry, which nobody announces."""
     node, dial = client.node, services(client, far)[1]
@@ -718,6 +734,7 @@ STEPS = {
     "held_packets": lambda s: check_held_packets(*s.pods),
     "marks": lambda s: check_marks(s.nodes, s.client, s.far),
     "routing_by_marks": lambda s: check_routing_by_marks(s.nodes, s.client, s.far),
+    "priority": lambda s: check_priority(s.nodes, s.client, s.far),
     "new_backend": lambda s: check_new_backend(*s.pods),
     "loss": lambda s: check_loss(s.cluster, s.client, s.far),
     "services": lambda s: check_services(s.nodes, *s.pods),

@@ -434,6 +434,17 @@ def check_priority(nodes, client, far):
     assert int(re.search(r"(\d+) pkt", counts)[1]) > 200, counts
 
 
+def check_routing_rule(nodes, client, far):
+    """The agent has seen the rule by the time that it answers."""
+    wait_bypassing(nodes, flow := connect(dials(client, far)[0]))
+    client.node.ip(f"rule add from {client.address} blackhole")
+    client.node.agent.status()
+    is_cut = is_stopped(*flow)
+    client.node.ip(f"rule del from {client.address} blackhole")
+    abort(flow)
+    assert is_cut
+
+
 def check_new_backend(client, near, far):
     """kube-proxy moves a flow of UDP by deleting its conntrack entry, which nobody announces."""
     node, dial = client.node, services(client, far)[1]
@@ -735,6 +746,7 @@ STEPS = {
     "marks": lambda s: check_marks(s.nodes, s.client, s.far),
     "routing_by_marks": lambda s: check_routing_by_marks(s.nodes, s.client, s.far),
     "priority": lambda s: check_priority(s.nodes, s.client, s.far),
+    "routing_rule": lambda s: check_routing_rule(s.nodes, s.client, s.far),
     "new_backend": lambda s: check_new_backend(*s.pods),
     "loss": lambda s: check_loss(s.cluster, s.client, s.far),
     "services": lambda s: check_services(s.nodes, *s.pods),

@@ -23,8 +23,10 @@
 
 static int open_sockets(struct dataplane *dp, struct err *err)
 {
-	static const int route[] = { RTNLGRP_LINK, RTNLGRP_IPV4_NETCONF, RTNLGRP_IPV6_NETCONF,
-				     RTNLGRP_IPV6_IFINFO, RTNLGRP_TC };
+	static const int route[] = { RTNLGRP_LINK,         RTNLGRP_IPV4_NETCONF,
+				     RTNLGRP_IPV6_NETCONF, RTNLGRP_IPV6_IFINFO,
+				     RTNLGRP_TC,           RTNLGRP_IPV4_RULE,
+				     RTNLGRP_IPV6_RULE };
 	static const int filter[] = { NFNLGRP_NFTABLES };
 	struct netlink *monitor = &dp->route_monitor;
 	struct epoll_event readable = { .events = EPOLLIN };

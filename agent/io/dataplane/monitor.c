@@ -377,6 +377,8 @@ static void on_rtnetlink(struct dataplane *dp, const struct nlmsghdr *message,
 		return;
 	else if (type >= RTM_NEWQDISC && type <= RTM_DELTFILTER)
 		on_tc(dp, message);
+	else if (type == RTM_NEWRULE || type == RTM_DELRULE)
+		ebpf_doubt_all(dp->ebpf);
 	else if (!dp->wanting)
 		news->underlay = true;
 	else if (type == RTM_NEWNETCONF)

@@ -105,29 +105,33 @@ static bool has_ipsec(int xfrm)
 }
 
 /* The sysctls are missing until the agent's rules have loaded conntrack's module. */
-static int raise_sysctls(struct err *err)
+static int raise_sysctls(struct log *log, struct err *err)
 {
 	for (size_t i = 0; i < EBPF_SYSCTLS; i++) {
 		const struct ebpf_sysctl *wanted = &ebpf_sysctls[i];
 		uint32_t value = 0;
 		int result = sysctl_read(wanted->name, &value);
 
-		if (result == 0 && value < wanted->value)
+		if (result == 0 && value >= wanted->value)
+			continue;
+		if (result == 0)
 			result = sysctl_write(wanted->name, wanted->value);
 		if (result < 0)
 			return err_refuse(err, EBPF_NO_SYSCTLS, "cannot set net.netfilter.%s: %s",
 					  wanted->name, strerror(-result));
+		log_line(log, LOG_INFO, "net.netfilter.%s is %u, too low for eBPF -> set to %u",
+			 wanted->name, value, wanted->value);
 	}
 	return 0;
 }
 
 /* Returns 0 if the host is fit for the programs. Called each second, so it also puts back a sysctl
  * that somebody has lowered, which would stall the connections that the programs have forwarded. */
-static int prepare_host(int xfrm, struct err *err)
+static int prepare_host(int xfrm, struct log *log, struct err *err)
 {
 	if (has_ipsec(xfrm))
 		return err_refuse(err, EBPF_IPSEC, "this host has IPsec policies");
-	return raise_sysctls(err);
+	return raise_sysctls(log, err);
 }
 
 static void serve_agent(const struct options *options, int xfrm, int *fds, struct log *log)
@@ -138,7 +142,7 @@ static void serve_agent(const struct options *options, int xfrm, int *fds, struc
 	struct err err = { 0 };
 
 	if (fds[0] >= 0 || load_programs(fds, options->log_level == LOG_DEBUG, &err) == 0)
-		result = prepare_host(xfrm, &err);
+		result = prepare_host(xfrm, log, &err);
 	if (err.code)
 		log_line(log, LOG_INFO, "%s -> pods work without eBPF", err.text);
 	else
@@ -150,7 +154,7 @@ static void serve_agent(const struct options *options, int xfrm, int *fds, struc
 		poll(&hangup, 1, SHORTAGE_MS);
 	else
 		while (poll(&hangup, 1, WATCH_MS) <= 0 &&
-		       (fds[0] < 0 || result == prepare_host(xfrm, &(struct err){ 0 })))
+		       (fds[0] < 0 || result == prepare_host(xfrm, log, &(struct err){ 0 })))
 			continue;
 	close(agent);
 	poll(NULL, 0, RETRY_MS);

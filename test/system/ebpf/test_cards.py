@@ -5,6 +5,7 @@ import pytest
 
 from wefttest import SOURCE, Cluster, build_directory, ebpf, traffic
 from wefttest.vm import guest
+from wefttest.vm.kernels import Kernel
 
 pytestmark = [pytest.mark.search("variants"), pytest.mark.time_limit(900)]
 
@@ -14,6 +15,7 @@ pytestmark = [pytest.mark.search("variants"), pytest.mark.time_limit(900)]
     ("e1000", "e1000", "6.1"), ("e1000e", "e1000e", "6.12")])
 def test_streams_with_offloads_on_and_off(model, module, kernel, monkeypatch):
     ebpf.skip_unless_built()
+    Kernel(kernel)  # The namespace below reaches no mirror.
     monkeypatch.setenv("WEFT_BUILD", build_directory())
     with Cluster(0, start=False) as lan:
         for tap in ("card0", "card1"):

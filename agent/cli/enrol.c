@@ -163,6 +163,30 @@ static void check_port(const struct call *call, int type, uint16_t port)
 	close(fd);
 }
 
+/* Only a new cluster can choose its range. */
+static void check_range(const struct enrolment *e, struct netlink *nl, bool joins)
+{
+	const struct call *call = e->call;
+	struct err err = { 0 };
+	struct prefix unused;
+	const char *command;
+
+	if (host_range_check(nl, e->options.config.range, &err) == 0)
+		return;
+	unused = host_range_find_free(nl, e->options.config.range);
+	if (joins || call->verb != &verb_init || unused.len == 0)
+		die(call, EXIT_FAILED, "%s: %s in %s", ERR_TEXT(&err),
+		    joins ? "move that out of the range, or set WEFT_ALLOW_OVERLAP=on"
+			  : "set another WEFT_RANGE",
+		    e->conf_path);
+	/* The file's last line may lack its newline. */
+	command = arena_printf(e->arena, "(echo; echo WEFT_RANGE=%s) >>%s && weftctl init%s%s",
+			       text_prefix(TEXT_BUF(PREFIX), unused.ip, unused.len), e->conf_path,
+			       call->arg ? " " : "", call->arg ?: "");
+	die(call, EXIT_FAILED, "%s\n  next: %s", ERR_TEXT(&err),
+	    getenv("SUDO_USER") ? arena_printf(e->arena, "sudo sh -c '%s'", command) : command);
+}
+
 void enrol_check_host(struct enrolment *e, const struct endpoint *member)
 {
 	const struct options *o = &e->options;
@@ -183,11 +207,8 @@ void enrol_check_host(struct enrolment *e, const struct endpoint *member)
 	check_port(e->call, SOCK_DGRAM, o->config.vxlan_port);
 	if (netlink_open(&nl, NETLINK_ROUTE, &err) < 0)
 		fail_enrolment(e->call, &err);
-	if (!o->config.allow_overlap && host_range_check(&nl, o->config.range, &err) < 0)
-		die(e->call, EXIT_FAILED, "%s: %s in %s", ERR_TEXT(&err),
-		    member ? "move that out of the range, or set WEFT_ALLOW_OVERLAP=on"
-			   : "set another WEFT_RANGE",
-		    e->conf_path);
+	if (!o->config.allow_overlap)
+		check_range(e, &nl, member);
 	host_underlay(&nl, &wish, &underlay);
 	netlink_close(&nl);
 	if (!underlay.have)

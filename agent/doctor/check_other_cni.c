@@ -109,32 +109,14 @@ const char *check_networks(struct doctor_ctx *ctx)
 
 /* ---- overlaps between the pod range and routes or Services */
 
-/* Suggests a pod range that is unused on this host. Returns NULL if all candidates are in use. The
- * list below avoids 10.96.0.0/12 and 10.240.0.0/12, where Kubernetes usually has Services and
- * pods. */
-static const char *find_free_range(struct doctor_ctx *ctx)
-{
-	static const uint32_t firsts[] = { 0x0a400000, 0x0a500000, 0x0a700000, 0x0a900000,
-					   0x0aa00000, 0x0ab00000, 0x64400000, 0x64500000 };
-
-	for (size_t i = 0; i < ARRAY_SIZE(firsts); i++) {
-		struct prefix range = { firsts[i], RANGE_LEN_MIN };
-
-		if (!prefix_has(range, ctx->range.ip) &&
-		    host_range_overlap(&ctx->route, ip_prefix_from4(range), &(struct err){ 0 }) ==
-			    0)
-			return doctor_prefix(ctx, range);
-	}
-	return NULL;
-}
-
 /* An existing cluster cannot move to another range, so the advice depends on whether this node has
  * already joined one. */
 static void propose_range(struct doctor_ctx *ctx, const char *fact, const char *effect,
 			  bool may_share)
 {
 	struct finding finding = { .fact = fact, .effect = effect };
-	const char *range = find_free_range(ctx);
+	struct prefix unused = host_range_find_free(&ctx->route, ctx->range);
+	const char *range = unused.len ? doctor_prefix(ctx, unused) : NULL;
 	bool member = ctx->status ? ctx->status->ledger_version > 0
 				  : access(FMT("%s/node.log", ctx->options.state), F_OK) == 0 ||
 					    errno != ENOENT;

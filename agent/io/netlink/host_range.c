@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/text.h"
 
 #define IP_TEXT(ip) text_ip(TEXT_BUF(IP), (ip).b, (ip).len)
@@ -195,4 +196,21 @@ int host_range_check(struct netlink *nl, struct prefix range, struct err *err)
 	return err_refuse(err, EEXIST, "the range %s contains %s, %s",
 			  text_prefix(TEXT_BUF(PREFIX), range.ip, range.len),
 			  text_ip4(TEXT_BUF(IP4), search.found), search.role);
+}
+
+/* The list avoids 10.80.0.0/12, where podman has its networks, and 10.96.0.0/12 and 10.240.0.0/12,
+ * where Kubernetes usually has Services and pods. */
+struct prefix host_range_find_free(struct netlink *nl, struct prefix rejected)
+{
+	static const uint32_t firsts[] = { 0x0a400000, 0x0a700000, 0x0a900000, 0x0aa00000,
+					   0x0ab00000, 0x64400000, 0x64500000 };
+
+	for (size_t i = 0; i < ARRAY_SIZE(firsts); i++) {
+		struct prefix range = { firsts[i], RANGE_LEN_MIN };
+
+		if (!prefix_has(range, rejected.ip) &&
+		    host_range_check(nl, range, &(struct err){ 0 }) == 0)
+			return range;
+	}
+	return (struct prefix){ 0 };
 }

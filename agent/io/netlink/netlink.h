@@ -746,6 +746,8 @@ int host_range_overlap(struct netlink *nl, struct ip_prefix range, struct err *e
  * fails if the range contains one of the host's gateways or DNS servers, or the remote end of a TCP
  * connection. Routing the range to pods would make those machines unreachable. */
 int host_range_check(struct netlink *nl, struct prefix range, struct err *err);
+/* Suggests another pod range that passes this check. Its length is 0 if there is none. */
+struct prefix host_range_find_free(struct netlink *nl, struct prefix rejected);
 
 struct host_facts {
 	/* Identifies the network namespace, but only until the next reboot. It is 0 on kernels

@@ -269,8 +269,8 @@ def test_network_overlaps_the_range(cluster, node):
     configure(cluster, node)
     node.run("weftd", "--reset=force")
     finding = follow_hint(node, "overlap", "10.40.0.0/16 on eth1",
-                          r"weftd.conf|weft-vx|wf-mirror|10\.[89]\d|forwarding")
-    assert "WEFT_RANGE=10.80.0.0/12" in finding["command"]
+                          r"weftd.conf|weft-vx|wf-mirror|10\.1[12]\d|forwarding")
+    assert "WEFT_RANGE=10.112.0.0/12" in finding["command"]
 
 
 @pytest.mark.parametrize("how", ["nft", "iptables-nft", "iptables-legacy"])

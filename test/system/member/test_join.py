@@ -43,6 +43,17 @@ def reset(node):
     assert_weftd_waits_for_join(node)
 
 
+def test_init_offers_a_free_range():
+    with Cluster(1, start=False) as cluster:
+        node, = cluster.nodes
+        node.install()
+        node.ip("route add 10.42.42.0/24 dev eth1\nroute add 10.64.0.0/24 dev eth1")
+        command = node.weftctl_refusal("init", node.address).partition("next: ")[2]
+        node.run("sh", "-ec", command, env={"WEFT_CONF": CONF})
+        node.agent.restart("--conf", CONF)
+        assert node.agent.status()["range"] == "10.112.0.0/12"
+
+
 class TestWithTokens:
     @pytest.fixture(scope="class")
     def cluster(self):

@@ -7,6 +7,7 @@
  */
 #include <ctype.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "base/array.h"
 #include "cli/flows.h"
@@ -21,6 +22,7 @@ struct lesson {
 	struct arena *arena;
 	const char *scope;
 	struct flow_list flows;
+	const Weft__Local__Status *status; /* with all nodes and containers */
 	cJSON *selectors; /* the labels that select each workload, keyed by its display name */
 	cJSON *policies;  /* the generated policies, keyed by name */
 	cJSON *remarks;
@@ -168,23 +170,25 @@ static cJSON *pods_in(const char *ns, cJSON *selector)
 	return peer;
 }
 
-/* Builds one entry of a rule's `from` or `to` list. A node sends to pods from its overlay address,
- * but Weft also matches that traffic against ingress rules for the node's underlay address. We put
- * the underlay address in the rule, because it is less likely to change. */
+static cJSON *one_address(const struct lesson *lesson, struct ip ip)
+{
+	return wrap("ipBlock",
+		    json_with("cidr", prefix_text(lesson->arena, ip_prefix_of_host(ip))));
+}
+
+/* Builds one entry of a rule's `from` or `to` list. Whoever comes from outside has come through a
+ * port that is open to visitors, and the next visitor will have another address. */
 static cJSON *peer_of(const struct lesson *lesson, const struct flow_party *peer, const char *ns,
 		      enum direction direction)
 {
-	const struct workload *end = peer->workload;
-	struct ip ip = direction == INGRESS && end->underlay.len ? end->underlay : end->ip;
+	struct ip ip = peer->workload->ip;
 
 	if (peer->identity && strcmp(peer->identity->ns, ns) == 0)
 		return wrap("podSelector", selector_of(lesson, peer));
 	if (peer->identity)
 		return pods_in(peer->identity->ns, selector_of(lesson, peer));
-	if (is_many(peer))
-		return whole_outside(lesson, ip.len);
-	return wrap("ipBlock",
-		    json_with("cidr", prefix_text(lesson->arena, ip_prefix_of_host(ip))));
+	return is_many(peer) || direction == INGRESS ? whole_outside(lesson, ip.len)
+						     : one_address(lesson, ip);
 }
 
 static void add_port(cJSON *rule, uint8_t protocol, uint16_t number)
@@ -199,8 +203,8 @@ static void add_port(cJSON *rule, uint8_t protocol, uint16_t number)
 /* Adds the port to the peer's rule, creating the rule if needed. DNS is always allowed over TCP
  * too. Resolvers switch to TCP only for long answers, so the recording may show only UDP, and a
  * UDP-only rule would make such lookups fail later. */
-static void allow(cJSON *spec, enum direction direction, cJSON *peer, uint8_t protocol,
-		  uint16_t port)
+static cJSON *allow(cJSON *spec, enum direction direction, cJSON *peer, uint8_t protocol,
+		    uint16_t port)
 {
 	const char *key = direction == INGRESS ? "from" : "to";
 	cJSON *rules = list_in(spec, acl_format_direction(direction)), *rule = rules->child;
@@ -213,6 +217,27 @@ static void allow(cJSON *spec, enum direction direction, cJSON *peer, uint8_t pr
 	add_port(rule, protocol, port);
 	if (port == DNS_PORT)
 		add_port(rule, PROTOCOL_TCP, port);
+	return rule;
+}
+
+/* One node stands for all. It is how a visitor of a NodePort or a load balancer looks, and the next
+ * may come through another node. A node sends to pods from its overlay address, but Weft also
+ * matches that against rules for its underlay address, which is less likely to change. */
+static void allow_nodes(const struct lesson *lesson, cJSON *spec, const struct edge *edge)
+{
+	cJSON *rule = NULL;
+
+	for (size_t i = 0; i < lesson->status->n_peers; i++) {
+		struct ip ip;
+
+		if (!text_parse_ip(lesson->status->peers[i]->underlay, ip.b, &ip.len))
+			continue;
+		if (rule)
+			add_once(list_in(rule, "from"), one_address(lesson, ip));
+		else
+			rule = allow(spec, INGRESS, one_address(lesson, ip), edge->protocol,
+				     edge->port);
+	}
 }
 
 /* ---- assembling and printing the NetworkPolicy objects */
@@ -259,11 +284,6 @@ static void close_scope(struct lesson *lesson, const struct flow_party *party, b
 	if (!flows_is_in_scope(party, lesson->scope))
 		return;
 	ns = party->identity->ns;
-	if (identity_label(party->identity, LABEL_PORTS))
-		remark(lesson,
-		       "check: %s publishes %s; a rule without 'from' would also allow new "
-		       "clients",
-		       party->title, identity_label(party->identity, LABEL_PORTS));
 	for (size_t i = 0; i < party->labels->n; i++) {
 		const struct label *label = &party->labels->items[i];
 
@@ -283,16 +303,24 @@ static void close_scope(struct lesson *lesson, const struct flow_party *party, b
 		      PROTOCOL_UDP, DNS_PORT);
 }
 
-/* Returns the caveat for a flow whose peer can only be matched by address, not by labels. */
-static const char *doubt_of(const struct edge *edge, const struct flow_party *peer)
+static cJSON *spec_of(struct lesson *lesson, const struct flow_party *own)
 {
-	if (edge->is_from_own_node)
-		return "traffic from the pod's own node needs no rule, but other nodes would "
-		       "need one";
-	if (is_many(peer))
-		return "all outside addresses are allowed";
-	return peer->workload->type == END_NODE ? "only the nodes seen so far are allowed"
-						: "only the addresses seen so far are allowed";
+	char *name = arena_printf(lesson->arena, "learned-%s",
+				  is_container(own) ? own->title : own->workload->name);
+
+	return spec_for(lesson, own->identity->ns, name, selector_of(lesson, own));
+}
+
+/* Returns the caveat for a flow whose peer can only be matched by address, not by labels. */
+static const char *doubt_of(const struct flow_party *peer, enum direction direction)
+{
+	if (peer->workload->type == END_NODE)
+		return direction == INGRESS
+			       ? "all present nodes are allowed; a rule without 'from' "
+				 "would also allow future ones"
+			       : "only the nodes seen so far are allowed";
+	return is_many(peer) || direction == INGRESS ? "all outside addresses are allowed"
+						     : "only the addresses seen so far are allowed";
 }
 
 static void learn_side(struct lesson *lesson, const struct flow_row *row, enum direction direction)
@@ -300,39 +328,93 @@ static void learn_side(struct lesson *lesson, const struct flow_row *row, enum d
 	const struct flow_party *own = direction == INGRESS ? row->to : row->from;
 	const struct flow_party *peer = direction == INGRESS ? row->from : row->to;
 	const struct edge *edge = &row->edge;
-	char *name;
 
 	if (!flows_is_in_scope(own, lesson->scope))
 		return;
 	if (!peer->identity)
 		remark(lesson, "check: %s, %s on port %u: %s", own->title,
-		       acl_format_direction(direction), edge->port, doubt_of(edge, peer));
-	if (edge->is_from_own_node)
-		return;
-	if (!can_select(lesson, own) || !can_select(lesson, peer)) {
+		       acl_format_direction(direction), edge->port, doubt_of(peer, direction));
+	if (!can_select(lesson, own) || !can_select(lesson, peer))
 		remark(lesson, "WARNING: %s has no stable label, so its flows will be refused",
 		       can_select(lesson, own) ? peer->title : own->title);
-		return;
-	}
-	name = arena_printf(lesson->arena, "learned-%s",
-			    is_container(own) ? own->title : own->workload->name);
-	allow(spec_for(lesson, own->identity->ns, name, selector_of(lesson, own)), direction,
-	      peer_of(lesson, peer, own->identity->ns, direction), edge->protocol, edge->port);
+	else if (direction == INGRESS && peer->workload->type == END_NODE)
+		allow_nodes(lesson, spec_of(lesson, own), edge);
+	else
+		allow(spec_of(lesson, own), direction,
+		      peer_of(lesson, peer, own->identity->ns, direction), edge->protocol,
+		      edge->port);
 }
 
-/* Returns true if the flow will already be allowed by a rule for all external addresses. */
+/* The user has made these ports public, so they stay open even if nobody has come yet. */
+static void open_ports(struct lesson *lesson, const char *title, const char *ports, cJSON *spec)
+{
+	char *rest = arena_strdup(lesson->arena, ports);
+
+	for (const char *item; (item = strsep(&rest, ","));) {
+		uint8_t protocol = strstr(item, "/tcp")   ? PROTOCOL_TCP
+				   : strstr(item, "/udp") ? PROTOCOL_UDP
+							  : PROTOCOL_SCTP;
+		uint16_t port;
+
+		if (strcmp(item, "...") == 0)
+			remark(lesson,
+			       "WARNING: %s publishes many ports; add those that were not used yet",
+			       title);
+		if (sscanf(item, "%*u:%hu", &port) != 1)
+			continue;
+		remark(lesson, "check: %s, ingress on port %u: all outside addresses are allowed",
+		       title, port);
+		allow(spec, INGRESS, whole_outside(lesson, 4), protocol, port);
+		if (!prefix48_is_none(lesson->flows.prefix6))
+			allow(spec, INGRESS, whole_outside(lesson, 16), protocol, port);
+	}
+}
+
+/* Returns the party by which a container appears in the flows, or NULL if it has had none. */
+static const struct flow_party *find_party(const struct flow_list *flows, const char *member,
+					   const char *name)
+{
+	for (size_t i = 0; i < 2 * flows->n; i++) {
+		const struct flow_row *row = &flows->rows[i / 2];
+		const struct flow_party *party = i % 2 ? row->to : row->from;
+
+		if (party->identity && identity_label(party->identity, member) &&
+		    identity_label(party->identity, name))
+			return party;
+	}
+	return NULL;
+}
+
+static void open_published(struct lesson *lesson, const Weft__Local__Container *container)
+{
+	const char *own = container->n_names ? container->names[0] : "";
+	char *member = arena_printf(lesson->arena, LABEL_MEMBER "%s", container->network);
+	char *name = arena_printf(lesson->arena, LABEL_NAME "%s", own);
+	const struct flow_party *party = find_party(&lesson->flows, member, name);
+	cJSON *labels;
+
+	if (!*container->ports ||
+	    !flows_is_network_of(&(struct label){ .key = member }, lesson->scope))
+		return;
+	if (party && can_select(lesson, party)) {
+		open_ports(lesson, party->title, container->ports, spec_of(lesson, party));
+		return;
+	}
+	json_text(labels = json_with(member, ""), name, "");
+	open_ports(lesson, own, container->ports,
+		   spec_for(lesson, "default", arena_printf(lesson->arena, "learned-%s", own),
+			    wrap("matchLabels", labels)));
+}
+
+/* Returns true if the flow will already be allowed by a rule for all external destinations. */
 static bool is_covered(const struct flow_list *flows, const struct flow_row *row)
 {
-	bool is_inbound = row->edge.from->type == END_OUTSIDE;
-
-	if (is_many(row->from) || is_many(row->to) ||
-	    (!is_inbound && row->edge.to->type != END_OUTSIDE))
+	if (is_many(row->to) || row->edge.to->type != END_OUTSIDE)
 		return false;
 	for (const struct flow_row *other = flows->rows; other < flows->rows + flows->n; other++)
 		if (other->edge.state == EDGE_ANSWERED && other->edge.port == row->edge.port &&
-		    other->edge.protocol == row->edge.protocol &&
-		    (is_inbound ? other->to == row->to && is_many(other->from)
-				: other->from == row->from && is_many(other->to)))
+		    other->edge.protocol == row->edge.protocol && other->from == row->from &&
+		    is_many(other->to))
 			return true;
 	return false;
 }
@@ -411,7 +493,11 @@ static void list_left_out(struct lesson *lesson)
 static void print_lesson(const struct call *call, struct lesson *lesson)
 {
 	for (const cJSON *line = lesson->remarks->child; line; line = line->next) {
-		if (call->json || begins_with(line->valuestring, "WARNING"))
+		bool is_warning = begins_with(line->valuestring, "WARNING") ||
+				  begins_with(line->valuestring, "check");
+
+		/* Nobody reads the top of a long file that was redirected. */
+		if (call->json || (is_warning && !isatty(STDOUT_FILENO)))
 			show_error("%s", line->valuestring);
 		if (!call->json)
 			show_line("# %s", line->valuestring);
@@ -430,9 +516,13 @@ static void print_lesson(const struct call *call, struct lesson *lesson)
 
 static enum exit_status run_learn(const struct call *call)
 {
-	struct lesson lesson = { call->arena,          call->arg,
-				 flows_fetch(call),    cJSON_CreateObject(),
-				 cJSON_CreateObject(), cJSON_CreateArray() };
+	struct lesson lesson = { .arena = call->arena,
+				 .scope = call->arg,
+				 .flows = flows_fetch(call),
+				 .status = client_ask_status(call, WITH_PEERS | WITH_CONTAINERS),
+				 .selectors = cJSON_CreateObject(),
+				 .policies = cJSON_CreateObject(),
+				 .remarks = cJSON_CreateArray() };
 	struct rows ledger = ledger_fetch(call);
 	struct flow_list *flows = &lesson.flows;
 	bool has_kube_dns = false;
@@ -453,6 +543,8 @@ static enum exit_status run_learn(const struct call *call)
 			learn_side(&lesson, row, INGRESS);
 			learn_side(&lesson, row, EGRESS);
 		}
+	for (size_t i = 0; i < lesson.status->n_containers; i++)
+		open_published(&lesson, lesson.status->containers[i]);
 	/* The default-deny policies come last. kubectl applies policies one by one, and would
 	 * otherwise block traffic until the allowing policies are in place. */
 	for (size_t i = 0; i < flows->n; i++) {
@@ -476,9 +568,9 @@ const struct verb verb_policy_learn = {
 	.help = "Generates NetworkPolicies for a namespace from the flows that 'weftctl flows'\n"
 		"shows. For containers, give a network or a Compose project instead of a\n"
 		"namespace.\n\n"
-		"The policies allow DNS and every recorded flow that received a reply. Flows that\n"
-		"were refused or unanswered are listed in comments. The command only prints the\n"
-		"policies: review them, and then pass them to 'kubectl apply' or 'weftctl policy\n"
-		"apply'.\n",
+		"The policies allow DNS, visitors of published ports, and every recorded flow\n"
+		"that received a reply. Flows that were refused or unanswered are listed in\n"
+		"comments. The command only prints the policies: review them, and then pass them\n"
+		"to 'kubectl apply' or 'weftctl policy apply'.\n",
 	.run = run_learn,
 };

@@ -183,13 +183,30 @@ def test_compose_project(rig):
     assert_verdicts([Dial(rig.web, rig.db)], [Dial(service(rig.n1, "new"), web), Dial(web, proxy)])
 
 
-def test_published_port_is_visited_from_its_host(rig):
+def test_published_port_stays_open_to_visitors_who_have_not_come_yet(cluster, rig):
     site = add_container(rig.n1, "site", "www", runtimeConfig={
         "portMappings": [{"hostPort": 8080, "containerPort": 80}]})
+    idle = add_container(rig.n1, "idle", "www", runtimeConfig={
+        "portMappings": [{"hostPort": 8081, "containerPort": 80}]})
     with traffic.listen(site, False, "tcp", 80) as server:
         assert traffic.connect(rig.n1, "127.0.0.1", 8080, server)
     flows.wait_for(rig.n1, "node n1 www/site tcp/80 allowed")
-    assert "www/site publishes 8080:80/tcp" in rig.n1.weftctl("policy", "learn", "www")
+    learned = rig.n1.run("weftctl", "policy", "learn", "www", check=False)
+    assert "www/site, ingress on port 80: all outside" in learned.stderr
+    rig.n1.weftctl("policy", "apply", "-", stdin=learned.stdout)
+    neighbour = add_container(rig.n1, "neighbour", "www")
+    assert_verdicts([Dial(rig.n2, site)], [Dial(neighbour, site)])
+    for container, port in ((site, 8080), (idle, 8081)):
+        with traffic.listen(container, False, "tcp", 80) as server:
+            assert traffic.connect(cluster.router, rig.n1.address, port, server)
+
+
+def test_one_node_stands_for_all(rig):
+    """The pod's own node needs no rule, but the next visitor may come through another one."""
+    assert_verdicts([Dial(rig.n1, rig.web, "tcp/8443")])
+    flows.wait_for(rig.n1, "node n1 shop/web tcp/8443 allowed")
+    rig.n1.weftctl("policy", "apply", "-", stdin=rig.n1.weftctl("policy", "learn", "shop"))
+    assert_verdicts([Dial(rig.n2, rig.web, "tcp/8443")], [Dial(rig.n2, rig.web, "tcp/8444")])
 
 
 def test_follow(rig):

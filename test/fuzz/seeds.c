@@ -178,6 +178,7 @@ static void records(struct prng *prng)
 		{ "checkpoint", STORE_PODS, RECORD_CHECKPOINT },
 		{ "object", STORE_POLICY, RECORD_OBJECT },
 		{ "wg", STORE_WG, RECORD_WG },
+		{ "holders", STORE_HOLDERS, RECORD_HOLDERS },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++) {
@@ -186,7 +187,8 @@ static void records(struct prng *prng)
 		struct rows *rows = &record.leader.rows;
 		struct object object = { OBJECT_NAMESPACE, "", "a" };
 		struct host_port port = { ip_from4(1), 6, 80, 8080 };
-		uint8_t file = (uint8_t)(kinds[i].file + (kinds[i].file == STORE_WG ? 4 : 0));
+		struct held_address held = { 1, 2 };
+		uint8_t file = (uint8_t)(kinds[i].file + (kinds[i].file >= STORE_WG ? 4 : 0));
 		struct arena arena;
 		char name[64];
 		size_t len = 1;
@@ -200,6 +202,8 @@ static void records(struct prng *prng)
 			object.source =
 				bytes_of("{\"kind\":\"Namespace\",\"metadata\":{\"name\":\"a\"}}");
 			record.object = &object;
+		} else if (kinds[i].type == RECORD_HOLDERS) {
+			record.holders = (struct record_holders){ 1, &held };
 		} else if (store_is_in_run(kinds[i].file) && kinds[i].type != RECORD_CHECKPOINT &&
 			   kinds[i].type != RECORD_WG) {
 			strcpy(record.pod.container_id, "0123abcd");

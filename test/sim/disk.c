@@ -53,7 +53,7 @@ static const char *file_name(enum store_file file)
 	static const char *const names[STORE_FILE_COUNT] = {
 		[STORE_NODE] = "node.log",        [STORE_LEADER] = "leader.log",
 		[STORE_PODS] = "/run's pods.log", [STORE_POLICY] = "policy.log",
-		[STORE_WG] = "/run's wg.log",
+		[STORE_WG] = "/run's wg.log",     [STORE_HOLDERS] = "holders.log",
 	};
 
 	return names[file];

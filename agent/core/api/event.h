@@ -167,6 +167,8 @@ struct pod_request {
 	/* ADD: the requested MAC address, hostPorts and bandwidth limits; valid only during this
 	 * step. */
 	struct pod_caps caps;
+	/* ADD and UPDATE: who the container is (ipam/holders.c), or 0 if that is unknown. */
+	uint64_t holder;
 	bool labels_follow; /* ADD: a later update will supply the pod's labels */
 };
 
@@ -293,7 +295,7 @@ struct trace_request { /* `weftctl trace` */
 
 struct status_request {
 	/* Which of the long lists to include. */
-	bool with_peers, with_blocks, with_pods;
+	bool with_peers, with_blocks, with_pods, with_holders;
 	bool with_objects; /* the namespaces and policies */
 	size_t containers_max;
 	/* The cluster's pods are returned in pages, ordered by address block. `first_block` is the

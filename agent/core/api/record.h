@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The state that survives a restart of the agent. It is stored as records in five append-only
+ * The state that survives a restart of the agent. It is stored as records in six append-only
  * files, called logs. wire/disk/records.c encodes each record with a length, a type and a CRC, and
  * io/os/wal.c does the file I/O. At startup, each record is replayed as an EVENT_SAVED, oldest
  * first.
@@ -18,7 +18,8 @@ enum store_file {
 	/* Namespaces and policies. They are written to disk in the background; only `weftctl policy
 	 * apply` waits for the write to finish. */
 	STORE_POLICY,
-	STORE_WG, /* the WireGuard key (route/wg_key.c); in /run, never synced */
+	STORE_WG,      /* the WireGuard key (route/wg_key.c); in /run, never synced */
+	STORE_HOLDERS, /* which container last had each address (ipam/holders.c) */
 	STORE_FILE_COUNT,
 };
 
@@ -27,7 +28,7 @@ static inline const char *store_name(enum store_file file)
 	static const char *const names[STORE_FILE_COUNT] = {
 		[STORE_NODE] = "node.log", [STORE_LEADER] = "leader.log",
 		[STORE_PODS] = "pods.log", [STORE_POLICY] = "policy.log",
-		[STORE_WG] = "wg.log",
+		[STORE_WG] = "wg.log",     [STORE_HOLDERS] = "holders.log",
 	};
 
 	return names[file];
@@ -50,6 +51,7 @@ enum record_type {
 	RECORD_POLICY = 8, /* the state of policy enforcement; only the latest one counts */
 	RECORD_POLICY_MARK = 9, /* a copy of RECORD_POLICY in /run, in case the disk is full */
 	RECORD_WG = 10,         /* the WireGuard key; only the latest one counts */
+	RECORD_HOLDERS = 11,    /* all remembered addresses; only the latest one counts */
 };
 
 /* Protects security settings from being rolled back. It holds the newest `encrypt` setting that
@@ -147,6 +149,18 @@ struct record_wg {
 	uint8_t seed[32]; /* the secret from which the WireGuard key is derived */
 };
 
+enum { HOLDERS_MAX = OWN_BLOCKS_MAX * BLOCK_SIZE };
+
+struct held_address {
+	uint64_t holder;
+	uint32_t ip;
+};
+
+struct record_holders {
+	size_t n;
+	const struct held_address *items; /* borrowed */
+};
+
 struct record {
 	enum record_type type;
 	union {
@@ -157,6 +171,7 @@ struct record {
 		struct record_pod pod;
 		struct record_checkpoint checkpoint;
 		struct record_wg wg;
+		struct record_holders holders;
 		const struct object *object; /* for RECORD_OBJECT; borrowed */
 		struct record_policy policy;
 		struct {

@@ -97,11 +97,10 @@ static uint64_t free_map(const struct own_block *block)
 	return ~(block->reserved | block->used | block->quarantined);
 }
 
-/* Returns the first free offset at or after `next`, wrapping around at the end, so that an address
- * is reused as late as possible. */
-static uint32_t next_free(const struct own_block *block)
+/* Returns the first offset in `map` at or after `next`, wrapping around at the end, so that an
+ * address is reused as late as possible. */
+static uint32_t next_in(const struct own_block *block, uint64_t map)
 {
-	uint64_t map = free_map(block);
 	uint64_t after = map & (~UINT64_C(0) << block->next);
 
 	return (uint32_t)__builtin_ctzll(after ? after : map);
@@ -150,17 +149,34 @@ static bool take_quarantined(struct blocks *blocks, struct instant now, uint32_t
 	return true;
 }
 
-bool blocks_alloc(struct blocks *blocks, struct instant now, uint32_t *ret_ip)
+bool blocks_alloc_unremembered(struct blocks *blocks, uint32_t *ret_ip)
 {
 	for (size_t i = 0; i < blocks->n; i++) {
 		struct own_block *block = blocks->own[i];
+		uint64_t map = free_map(block) & ~block->remembered;
 
-		if (!serves_pods(blocks, block) || free_map(block) == 0)
+		if (!serves_pods(blocks, block) || map == 0)
 			continue;
-		*ret_ip = take_offset(block, next_free(block));
+		*ret_ip = take_offset(block, next_in(block, map));
 		return true;
 	}
-	return take_quarantined(blocks, now, ret_ip);
+	return false;
+}
+
+bool blocks_alloc(struct blocks *blocks, struct instant now, uint32_t *ret_ip)
+{
+	return blocks_alloc_unremembered(blocks, ret_ip) || take_quarantined(blocks, now, ret_ip);
+}
+
+bool blocks_alloc_again(struct blocks *blocks, uint32_t ip)
+{
+	const struct own_block *block = blocks_of_ip(blocks, ip);
+
+	if (!block || !serves_pods(blocks, block) ||
+	    (block->reserved | block->used) & offset_bit(ip - block->base))
+		return false;
+	blocks_use(blocks, ip);
+	return true;
 }
 
 bool blocks_alloc_exact(struct blocks *blocks, struct instant now, uint32_t ip)

@@ -21,6 +21,7 @@ void ipam_init(struct ipam_ctx *ctx, struct node_ctx *node, struct member_ctx *m
 void ipam_done(struct ipam_ctx *ctx)
 {
 	pods_done(&ctx->pods);
+	holders_done(&ctx->holders);
 	blocks_done(&ctx->blocks);
 }
 
@@ -30,6 +31,7 @@ void ipam_run(struct ipam_ctx *ctx)
 	session_run(ctx);
 	persist_run(ctx);
 	pods_run(ctx);
+	holders_run(ctx);
 }
 
 struct instant ipam_deadline(const struct ipam_ctx *ctx)

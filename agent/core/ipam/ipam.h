@@ -12,6 +12,8 @@
  * takes it away (session.c). client.c sends our commands to the leader. persist.c saves the list of
  * blocks on disk in node.log, so that a rebooted node can start pods without a leader.
  *
+ * holders.c gives a returning container its old address.
+ *
  * range.c tracks the range when it grows. ipv6.c chooses the prefix from which a pod's IPv6 address
  * is derived.
  */
@@ -55,6 +57,7 @@ struct own_block {
 	uint64_t reserved;
 	uint64_t used; /* the addresses assigned to pods; in each mask, bit i is address i */
 	uint64_t quarantined;
+	uint64_t remembered; /* the addresses that have a holder; see holders_alloc() */
 	struct instant freed_at[BLOCK_SIZE];
 	bool is_for_clients; /* the block is reserved for WireGuard clients */
 	uint8_t next;        /* the offset at which the search for a free address starts */
@@ -79,9 +82,12 @@ bool blocks_is_reserved(struct prefix range, uint32_t ip);
 struct own_block *blocks_find(const struct blocks *blocks, uint32_t index);
 struct own_block *blocks_of_ip(const struct blocks *blocks, uint32_t ip);
 
-/* Allocates an address from our blocks. Returns false if none is available. */
+/* Allocates an address from our blocks, passing over the free ones that are remembered. Returns
+ * false if none is available. */
 bool blocks_alloc(struct blocks *blocks, struct instant now, uint32_t *ret_ip);
 bool blocks_alloc_exact(struct blocks *blocks, struct instant now, uint32_t ip);
+/* Allocates an unused address even if it is in quarantine. */
+bool blocks_alloc_again(struct blocks *blocks, uint32_t ip);
 /* Marks an existing pod's address as used. An address outside our blocks is ignored. */
 void blocks_use(struct blocks *blocks, uint32_t ip);
 /* Frees a pod's address and begins its quarantine, the period in which it is not reused. */
@@ -126,6 +132,26 @@ void client_conn_up(struct ipam_ctx *ctx, const struct conn *conn);
 void client_leader_changed(struct ipam_ctx *ctx);
 /* Returns the leader that we need a connection to, or NULL if no command is waiting. */
 const struct uid *client_leader_to_reach(const struct ipam_ctx *ctx);
+
+/* ---- holders.c: which container last had each address */
+
+struct holders {
+	size_t n, cap;
+	struct held_address *items; /* owned; the address that has been unused longest is first */
+	bool unsaved, writing;
+};
+
+/* These return 0 if nothing is remembered. */
+uint64_t holders_at(const struct holders *holders, uint32_t ip);
+uint32_t holders_address_of(const struct holders *holders, uint64_t holder);
+/* Call this whenever a pod gets an address. `holder` is 0 if the pod has none, or none yet. */
+void holders_set(struct holders *holders, uint32_t ip, uint64_t holder);
+/* Allocates an address, if possible one that no container may come back for. */
+bool holders_alloc(struct ipam_ctx *ctx, uint32_t *ret_ip);
+void holders_load_record(struct holders *holders, const struct record_holders *record);
+void holders_stored(struct ipam_ctx *ctx, int error, const char *text);
+
+#define HOLDERS_TAG (UINT64_C(7) << 56)
 
 /* ---- ipv6.c: the pods' IPv6 prefix */
 
@@ -483,6 +509,7 @@ struct ipam_ctx {
 	struct ledger_client commands;
 	struct persist persist;
 	struct blocks blocks;
+	struct holders holders;
 	struct ipv6 ipv6;
 	struct pods pods;
 };

@@ -14,6 +14,9 @@ struct own_block *blocks_add(struct blocks *blocks, uint32_t index, struct prng 
 			     struct instant now);
 void blocks_remove(struct blocks *blocks, uint32_t index);
 
+/* Like blocks_alloc(), but never takes a quarantined address. */
+bool blocks_alloc_unremembered(struct blocks *blocks, uint32_t *ret_ip);
+
 /* Returns the low-water mark for a node with `size` addresses in total. When fewer than this are
  * free, the node requests another block. */
 uint32_t blocks_low_water(uint32_t size);
@@ -36,6 +39,11 @@ struct instant client_deadline(const struct ipam_ctx *ctx);
 void client_end(struct ipam_ctx *ctx);
 /* Returns why a command to leave the cluster cannot be delivered now, or NULL if it can. */
 const char *client_leave_obstacle(struct ipam_ctx *ctx);
+
+/* ---- holders.c: which container last had each address */
+
+void holders_run(struct ipam_ctx *ctx); /* writes holders.log if the list has changed */
+void holders_done(struct holders *holders);
 
 /* ---- pods.c: the table of local pods */
 

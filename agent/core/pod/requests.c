@@ -339,11 +339,16 @@ static struct instant labels_deadline(const struct pending_add *pending_add)
 
 static bool take_address(struct pod_ctx *ctx, const struct request *request, uint32_t *ret_ip)
 {
-	*ret_ip = request->pod.ip;
-	if (static_ip_is_for_clients(ctx, *ret_ip))
-		return false;
-	return *ret_ip ? blocks_alloc_exact(&ctx->ipam->blocks, ctx->out->now, *ret_ip)
-		       : blocks_alloc(&ctx->ipam->blocks, ctx->out->now, ret_ip);
+	uint32_t fixed = request->pod.ip;
+
+	*ret_ip = holders_address_of(&ctx->ipam->holders, request->pod.holder);
+	if ((!fixed || fixed == *ret_ip) && blocks_alloc_again(&ctx->ipam->blocks, *ret_ip))
+		return true;
+	if (!fixed)
+		return holders_alloc(ctx->ipam, ret_ip);
+	*ret_ip = fixed;
+	return !static_ip_is_for_clients(ctx, fixed) &&
+	       blocks_alloc_exact(&ctx->ipam->blocks, ctx->out->now, fixed);
 }
 
 _Static_assert(DUPLICATE_ID_ADDRESS_MS + DUPLICATE_ID_ASK_MS < POD_BOOT_WAIT_MS,
@@ -427,6 +432,7 @@ static void add_new(struct pod_ctx *ctx, const struct request *request, uint32_t
 		answer_refuse_as(ctx->node, request->client, &why);
 		return;
 	}
+	holders_set(&ctx->ipam->holders, ip, asked->holder);
 	memcpy(record.container_id, asked->container_id, sizeof(record.container_id));
 	memcpy(record.ifname, asked->ifname, sizeof(record.ifname));
 	memcpy(record.pod, asked->pod, sizeof(record.pod));
@@ -480,6 +486,15 @@ void pod_requests_check(struct pod_ctx *ctx, const struct request *request)
 		answer_checked(ctx, pod, request->client);
 }
 
+/* Docker's driver works out who is asking for an address before Docker says so. If it was wrong,
+ * the container must not start with an address that may be in another's quarantine. */
+static bool was_mistaken(const struct pod_ctx *ctx, const struct pod *pod, uint64_t holder)
+{
+	uint64_t expected = holders_at(&ctx->ipam->holders, pod->ip);
+
+	return !*pod->name && expected && holder && expected != holder;
+}
+
 /* Updates an attached pod, because Docker supplies a container's name and ports only after the ADD
  * (plugin/docker.h). The port mappings are installed before the answer is sent. */
 void pod_requests_update(struct pod_ctx *ctx, const struct request *request)
@@ -495,7 +510,14 @@ void pod_requests_update(struct pod_ctx *ctx, const struct request *request)
 		answer_refuse_as(ctx->node, request->client, &why);
 		return;
 	}
+	if (asked->pod[0] && was_mistaken(ctx, pod, asked->holder)) {
+		holders_set(&ctx->ipam->holders, pod->ip, 0);
+		answer_refuse(ctx->node, request->client, ANSWER_TRY_LATER, "start it again",
+			      "%s was taken for another container", asked->pod);
+		return;
+	}
 	if (asked->pod[0]) {
+		holders_set(&ctx->ipam->holders, pod->ip, asked->holder);
 		ctx->hooks->add_labels(ctx->top, request, &labelled);
 		pods_rename(&ctx->ipam->pods, pod, asked->pod, asked->netns, labelled.identity);
 	}

@@ -199,6 +199,14 @@ static void fill_pods(struct status_ctx *ctx, Weft__Local__Status *report)
 		report->pods[i] = describe_pod(ctx, ctx->ipam->pods.items[i]);
 }
 
+static void fill_holders(struct status_ctx *ctx, Weft__Local__Status *report)
+{
+	report->n_holders = ctx->ipam->holders.n;
+	report->holders = arena_array(&ctx->out->arena, report->n_holders, sizeof(uint64_t));
+	for (size_t i = 0; i < report->n_holders; i++)
+		report->holders[i] = ctx->ipam->holders.items[i].holder;
+}
+
 /* Lists the keys of the cluster secret, and warns about any problems with them. */
 static void fill_keys(struct status_ctx *ctx, Weft__Local__Status *report)
 {
@@ -401,6 +409,8 @@ Weft__Local__Status *report_gather(struct status_ctx *ctx, const struct status_r
 		report_ipam_blocks(ctx, report);
 	if (asked->with_pods)
 		fill_pods(ctx, report);
+	if (asked->with_holders)
+		fill_holders(ctx, report);
 	report_containers(ctx, asked->containers_max, report);
 	if (asked->with_objects)
 		add_objects(ctx, report);

@@ -36,6 +36,7 @@ static void fill_pod(const Weft__Local__Cni *cni, struct pod_request *ret)
 	cni_args_pod(cni->args, ret->pod, sizeof(ret->pod));
 	cni_args_uid(cni->args, ret->uid, sizeof(ret->uid));
 	ret->number = cni->number;
+	ret->holder = cni->holder;
 }
 
 bool local_cni_decode(const Weft__Local__Cni *cni, bool labels, struct arena *arena,

@@ -31,7 +31,7 @@ enum {
 
 static const char file_letters[STORE_FILE_COUNT] = {
 	[STORE_NODE] = 'n',   [STORE_LEADER] = 'k', [STORE_PODS] = 'p',
-	[STORE_POLICY] = 'o', [STORE_WG] = 'w',
+	[STORE_POLICY] = 'o', [STORE_WG] = 'w',     [STORE_HOLDERS] = 'h',
 };
 
 /* Returns true if records of this type belong in this file. `type` was read from disk, so it may
@@ -44,6 +44,7 @@ static bool belongs(enum store_file file, uint8_t type)
 		[RECORD_CHECKPOINT] = STORE_PODS,  [RECORD_VIEW] = STORE_PODS,
 		[RECORD_OBJECT] = STORE_POLICY,    [RECORD_POLICY] = STORE_POLICY,
 		[RECORD_POLICY_MARK] = STORE_PODS, [RECORD_WG] = STORE_WG,
+		[RECORD_HOLDERS] = STORE_HOLDERS,
 	};
 
 	return type >= RECORD_NODE && type < ARRAY_SIZE(files) && files[type] == file;
@@ -272,6 +273,22 @@ static void code_wg(struct codec *c, struct record_wg *wg)
 	BYTES(c, wg->seed);
 }
 
+static void code_holders(struct codec *c, struct record_holders *holders)
+{
+	struct held_address *items;
+
+	NUMBER(c, holders->n, 2);
+	if (!require(c, holders->n <= HOLDERS_MAX))
+		return;
+	items = protobuf_encode_alloc(c->arena, holders->n, sizeof(*items));
+	for (size_t i = 0; i < holders->n; i++) {
+		items[i] = c->r ? (struct held_address){ 0 } : holders->items[i];
+		require(c, NUMBER(c, items[i].holder, 8) != 0);
+		NUMBER(c, items[i].ip, 4);
+	}
+	holders->items = items;
+}
+
 _Static_assert(OBJECT_BYTES_MAX + 4096 <= WIRE_RECORD_MAX, "each object fits into a record");
 
 /* Encodes or decodes a network policy or a Namespace. Its JSON fills the rest of the record, and is
@@ -318,6 +335,9 @@ static void code_body(struct codec *c, struct record *record)
 		break;
 	case RECORD_WG:
 		code_wg(c, &record->wg);
+		break;
+	case RECORD_HOLDERS:
+		code_holders(c, &record->holders);
 		break;
 	case RECORD_OBJECT:
 		code_object(c, &record->object);

@@ -10,6 +10,9 @@ struct record record_copy(struct arena *arena, struct record record)
 			arena_memdup(arena, record.pod.identity.data, record.pod.identity.len);
 	if (record.type == RECORD_ALLOC)
 		record.pod.caps = pod_caps_copy_into(arena, &record.pod.caps);
+	if (record.type == RECORD_HOLDERS)
+		record.holders.items = arena_memdup(arena, record.holders.items,
+						    record.holders.n * sizeof(struct held_address));
 	if (record.type != RECORD_OBJECT)
 		return record;
 	object = arena_memdup(arena, record.object, sizeof(*object));

@@ -97,6 +97,18 @@ static const struct object *random_object(struct prng *prng, struct arena *arena
 	return object;
 }
 
+static struct record_holders random_holders(struct prng *prng, struct arena *arena)
+{
+	size_t n = prng_below(prng, 5);
+	struct held_address *items = arena_array(arena, n + 1, sizeof(*items));
+
+	for (size_t i = 0; i < n; i++) {
+		items[i].holder = random_u64(prng) | 1;
+		items[i].ip = (uint32_t)random_u64(prng);
+	}
+	return (struct record_holders){ n, items };
+}
+
 static enum record_type random_type(struct prng *prng, enum store_file file)
 {
 	switch (file) {
@@ -110,6 +122,8 @@ static enum record_type random_type(struct prng *prng, enum store_file file)
 		return (enum record_type)(RECORD_ALLOC + prng_below(prng, 4));
 	case STORE_WG:
 		return RECORD_WG;
+	case STORE_HOLDERS:
+		return RECORD_HOLDERS;
 	case STORE_FILE_COUNT:
 		break;
 	}
@@ -136,6 +150,9 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 		break;
 	case RECORD_WG:
 		random_bytes(prng, &record->wg, sizeof(record->wg));
+		break;
+	case RECORD_HOLDERS:
+		record->holders = random_holders(prng, arena);
 		break;
 	case RECORD_VIEW:
 		record->view_version = random_u64(prng);
@@ -188,6 +205,14 @@ static bool same_caps(const struct pod_caps *a, const struct pod_caps *b)
 	       memcmp(a->ports, b->ports, a->n_ports * sizeof(*a->ports)) == 0;
 }
 
+static bool same_holders(const struct record_holders *a, const struct record_holders *b)
+{
+	for (size_t i = 0; SAME(n) && i < a->n; i++)
+		if (!SAME(items[i].holder) || !SAME(items[i].ip))
+			return false;
+	return SAME(n);
+}
+
 static bool same_record(const struct record *a, const struct record *b)
 {
 	if (!SAME(type))
@@ -203,6 +228,8 @@ static bool same_record(const struct record *a, const struct record *b)
 		return same_pod(&a->pod, &b->pod) && same_caps(&a->pod.caps, &b->pod.caps);
 	case RECORD_WG:
 		return SAME_BYTES(wg);
+	case RECORD_HOLDERS:
+		return same_holders(&a->holders, &b->holders);
 	case RECORD_VIEW:
 		return SAME(view_version) && SAME_BYTES(view_prefix6);
 	case RECORD_OBJECT:

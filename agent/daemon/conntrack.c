@@ -14,8 +14,8 @@
 #include "io/ruleset/ruleset.h"
 
 /* One dump serves all addresses that are freed within GATHER_MS. The delay is safe, because a freed
- * address is withheld from new pods for much longer. Pods on other nodes are deleted all the time,
- * so their addresses are collected for GATHER_REMOTE_MS. */
+ * address is withheld from other pods for much longer. Pods on other nodes are deleted all the
+ * time, so their addresses are collected for GATHER_REMOTE_MS. */
 enum { GATHER_MS = 1000, GATHER_REMOTE_MS = 3000 };
 
 struct agent_conntrack {

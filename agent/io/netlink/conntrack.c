@@ -40,17 +40,22 @@ static uint32_t ip4_of(struct ip address, struct prefix48 prefix6)
 	return address.len ? ip_last4(&address) : 0;
 }
 
+static const struct conntrack_address *find_address(const struct purge *purge, struct ip address)
+{
+	uint32_t ip = ip4_of(address, purge->prefix6);
+	size_t at = VEC_LOWER_BOUND(purge->n, i, purge->addresses[i].ip < ip);
+
+	return at < purge->n && purge->addresses[at].ip == ip ? &purge->addresses[at] : NULL;
+}
+
 /* Returns true if a flow must be deleted because the pod at `address` has gone. `answers` is true
  * if that address is the server of a connectionless flow, such as UDP. For pods on other nodes,
  * only such flows are deleted. */
 static bool is_freed(const struct purge *purge, struct ip address, bool answers)
 {
-	uint32_t ip = ip4_of(address, purge->prefix6);
-	size_t at = VEC_LOWER_BOUND(purge->n, i, purge->addresses[i].ip < ip);
+	const struct conntrack_address *freed = find_address(purge, address);
 
-	if (at == purge->n || purge->addresses[at].ip != ip)
-		return false;
-	return !purge->addresses[at].reused && (answers || !purge->addresses[at].remote);
+	return freed && !freed->reused && (answers || !freed->remote);
 }
 
 static struct conntrack_tuple decode_tuple(const struct nlattr *tuple)
@@ -85,6 +90,21 @@ static bool misses_pod(const struct port_mappings *ports, struct conntrack_tuple
 	       port_mappings_find(ports, &key);
 }
 
+/* A container that gets its address back keeps its flows, except at a port that it no longer
+ * publishes. A UDP client could otherwise go on using that port for ever. The ports that it does
+ * publish are among the new ones. */
+static bool outlives_port(const struct purge *purge, struct conntrack_tuple client,
+			  struct conntrack_tuple server)
+{
+	const struct conntrack_address *address = find_address(purge, server.ip);
+	struct port_mapping key = { .ip = client.to_ip,
+				    .protocol = client.protocol,
+				    .port = client.to_port };
+
+	return address && address->reused && !ip_eq(&server.ip, &client.to_ip) &&
+	       !port_mappings_find(purge->ports, &key);
+}
+
 static bool is_stranded(const struct conntrack_moves *moves, struct conntrack_tuple server)
 {
 	uint32_t pod = ip4_of(server.ip, moves->prefix6);
@@ -106,6 +126,7 @@ static bool is_stale(const struct purge *purge, struct conntrack_tuple client,
 
 	return is_freed(purge, client.ip, false) || is_freed(purge, client.to_ip, false) ||
 	       is_freed(purge, server.ip, !handshake) || is_freed(purge, server.to_ip, false) ||
+	       (!handshake && outlives_port(purge, client, server)) ||
 	       misses_pod(purge->ports, client, server) || is_stranded(purge->moves, server);
 }
 

@@ -38,6 +38,17 @@
  * prefix. It cannot clash with a real container ID, because those never contain a colon. */
 #define CLIENT_ID "client:"
 
+/* ---- IPv6 visitors of a port that a container with only IPv4 publishes */
+
+/* docker-proxy accepts such a visitor, and connects to the same port at the container's door, a
+ * loopback address. The node forwards that as it does any published port, but changes the source to
+ * WEFT_VISITOR, which neither programs nor policies trust. That is 192.0.0.8, the address for a
+ * sender that has none in IPv4 (RFC 7600). */
+#define WEFT_DOORS     0x7f800000U
+#define WEFT_DOORS_LEN 12
+#define WEFT_DOOR(ip)  (WEFT_DOORS | ((ip)&UINT32_MAX >> WEFT_DOORS_LEN))
+#define WEFT_VISITOR   0xc0000008U
+
 /* ---- DNS for container names */
 
 /* Containers send DNS queries to their gateway, and the host sends them to WEFT_DNS_HOST. nftables

@@ -10,6 +10,7 @@ import socket
 import struct
 
 from wefttest import NotYet, wait_until
+from wefttest.layout import door_of
 
 ALLOC, FREE = 3, 4
 SETTLE_S = 20  # well below a minute, after which the agent's audit would hide a fault
@@ -134,7 +135,8 @@ class Inventory:
         text, pod = "\n".join(self.parts[part]()), self.pod
         if pod and pod.address:
             mac = socket.inet_aton(pod.address).hex(":")
-            for value, word in ((pod.address, "ADDRESS"), (pod.address6, "ADDRESS6"), (mac, "MAC")):
+            for value, word in ((pod.address, "ADDRESS"), (pod.address6, "ADDRESS6"), (mac, "MAC"),
+                                (door_of(pod.address), "DOOR")):
                 if value:
                     text = re.sub(rf"{re.escape(value)}\b", word, text)
         return sorted(text.splitlines())

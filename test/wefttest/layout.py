@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The addresses of a cluster's network, and the paths on each of its hosts."""
 
+import ipaddress
 
 RANGE = "10.32.0.0/12"
 # A node's first four blocks are the first /24 of a random /22, so this address is in none of them.
@@ -15,3 +16,8 @@ TOOLS = "/usr/local/sbin"    # where a node finds our programs: first in everybo
 SECRET = f"{TOOLS}/secret"   # made for each run
 CONF, OWN_SECRET = "/var/lib/weftd.conf", "/var/lib/own-secret"  # of Node.install()
 SOCKET = "/run/weft/weft.sock"
+
+
+def door_of(address):
+    """See include/weft/containers.h."""
+    return str(ipaddress.ip_address("127.128.0.0") + int(ipaddress.ip_address(address)) % 2**20)

@@ -110,19 +110,31 @@ static void add_networks(struct draft *draft, const struct container *container)
 		add_label(draft, LABEL_INTERNAL, "", "");
 }
 
+static bool is_for_host_only(const struct host_port *port)
+{
+	return ip_is_loopback4(&port->host_ip) &&
+	       !prefix_has((struct prefix){ WEFT_DOORS, WEFT_DOORS_LEN }, ip_to4(&port->host_ip));
+}
+
+/* A port that is published on several addresses is listed once. */
 static const char *format_ports(struct arena *arena, const struct pod_caps *caps)
 {
-	const char *text = "";
+	const char *text = "", *last = "";
 
 	for (size_t i = 0; i < caps->n_ports; i++) {
 		const struct host_port *port = &caps->ports[i];
-		const char *longer = arena_printf(arena, "%s%s%u:%u/%s", text, i ? "," : "",
-						  port->port, port->pod_port,
-						  protocol_name(port->protocol));
+		const char *item = arena_printf(arena, "%s%u:%u/%s",
+						is_for_host_only(port) ? "localhost:" : "",
+						port->port, port->pod_port,
+						protocol_name(port->protocol));
+		const char *longer = arena_printf(arena, "%s%s%s", text, i ? "," : "", item);
 
+		if (strcmp(item, last) == 0)
+			continue;
 		if (strlen(longer) > PORTS_LEN_MAX - strlen(",..."))
 			return arena_printf(arena, "%s,...", text);
 		text = longer;
+		last = item;
 	}
 	return text;
 }

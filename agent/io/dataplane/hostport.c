@@ -12,6 +12,7 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "io/ruleset/ruleset.h"
+#include "weft/containers.h"
 
 enum { LOOPBACK = 0x7f000001 };
 
@@ -85,6 +86,8 @@ static void add_mappings(struct port_mappings *mappings, const struct dataplane 
 	add_mapping(mappings, dp, pod, port, ip6_of(want->prefix6, want->range, want->overlay_ip));
 	add_mapping(mappings, dp, pod, port,
 		    ip_is_loopback4(&port->host_ip) ? port->host_ip : ip_from4(LOOPBACK));
+	if (port->host_ip.len == 0 && !want->config->k8s)
+		add_mapping(mappings, dp, pod, port, ip_from4(WEFT_DOOR(pod->ip)));
 }
 
 /* Marks a new mapping for a conntrack purge. NAT is decided on a flow's first packet, so a UDP or

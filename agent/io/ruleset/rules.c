@@ -259,6 +259,7 @@ enum network {
 	MULTICAST,
 	PODS_DNS, /* the address to which pods send DNS queries */
 	HOSTS_DNS,
+	VISITOR,
 	/* In a rule's first step, these repeat the rule for each network in WEFT_NO_MASQUERADE_TO
 	 * or WEFT_ALLOW_FROM. */
 	EACH_UNMASQUERADED,
@@ -306,6 +307,7 @@ enum keyword {
 	REVERSE_PATH, /* the route to the source uses the input device */
 	NO_REVERSE_PATH,
 	TO_CLUSTER_IP, /* the destination was a ClusterIP before kube-proxy translated it */
+	TO_DOOR,       /* the destination was a container's door (weft/containers.h) */
 	/* Protocol matches. */
 	FAMILY,
 	L4PROTO, /* the transport protocol; can be negated */
@@ -365,7 +367,8 @@ enum keyword {
 	CLAMP_MSS,
 	MASQUERADE,
 	SNAT_TO_NODE, /* SNAT to the node's overlay address */
-	KEEP_SOURCE,  /* SNAT to the packet's own source, so that no later rule can change it */
+	SNAT_TO_VISITOR,
+	KEEP_SOURCE, /* SNAT to the packet's own source, so that no later rule can change it */
 	DNAT_HOST_PORT,
 	DNAT_TO_WEFT_DNS, /* takes OVERLAY_IP or LOOPBACK as the new destination */
 	/* Statements for the fast path. */
@@ -840,6 +843,8 @@ static const struct row {
 	 * a host veth has no address, so the kernel would pick one from an arbitrary device. */
 	{ "postrouting", "a pod reaches its own hostPort", HOST_PORTS | DUAL,
 	  { { CT_STATUS, IPS_DST_NAT }, { RECEIVER_OWNS, IP_SADDR }, { SNAT_TO_NODE } } },
+	{ "postrouting", "docker-proxy brings a visitor", HOST_PORTS | PLAIN_MACHINE,
+	  { { SADDR, LOOPBACK }, { OIF, VETH }, { TO_DOOR }, { SNAT_TO_VISITOR } } },
 	{ "postrouting", "the node's loopback reaches hostPorts", HOST_PORTS,
 	  { { SADDR, LOOPBACK }, { OIF, VETH }, { SNAT_TO_NODE } } },
 	{ "postrouting", "stays in the range", ALWAYS,
@@ -896,6 +901,9 @@ static const struct row {
 	{ "from_local_programs", "the tunnel's port is closed to programs", ALWAYS,
 	  { { UDP_DPORT, VXLAN }, { OIF, VETH, NOT }, { COUNT_DROP, DROP_NOT_NODE } } },
 
+	/* The node itself passes all policies, and its packets miss chain `policy_forward`. */
+	{ "check_nat", "a visitor is an outsider", HOST_PORTS | PLAIN_MACHINE | POLICY,
+	  { { SADDR, VISITOR }, { JUMP, .chain = "policy_request" } } },
 	/* This chain keeps translated packets away from Weft's ports. A client may happen to use
 	 * one of those as its source port, so let TCP replies through. UDP replies are not exempt:
 	 * a pod could send from the VXLAN port, and have the server reply with a forged tunnel
@@ -1028,6 +1036,7 @@ static void match_network(struct builder *b, uint32_t field, const struct step *
 		[PODS_DNS] =
 			ip_prefix_of_host(b->six ? overlay_ip_of(b) : ip_from4(WEFT_POD_GATEWAY)),
 		[HOSTS_DNS] = ip_prefix_of_host(ip_from4(WEFT_DNS_HOST)),
+		[VISITOR] = ip_prefix_of_host(ip_from4(WEFT_VISITOR)),
 		[LOOPBACK] = { ip_from4(0x7f000000), 8 },
 		[POD_LINK_LOCAL] = { ip6_link_local(WEFT_POD_LINK_LOCAL), 128 },
 		[LINK_LOCAL] = { ip6_link_local(0), 10 },
@@ -1138,6 +1147,13 @@ static void match_pod(struct builder *b, const struct step *step)
 	nft_look_up(b->rule, nft_sets[b->six ? NFT_PODS6 : NFT_PODS].name, false);
 }
 
+static void match_first_destination(struct builder *b, struct ip_prefix network)
+{
+	nftnl_expr_set_u8(nft_load_ct(b->rule, b->six ? NFT_CT_DST_IP6 : NFT_CT_DST_IP, NFT_REG_1),
+			  NFTNL_EXPR_CT_DIR, IP_CT_DIR_ORIGINAL);
+	nft_compare_prefix(b->rule, IS, network);
+}
+
 /* Matches flows whose original destination is in the Service range. Many LANs lie inside kubeadm's
  * default range, 10.96.0.0/12. We leave the rule out on such a LAN: it could not tell a ClusterIP
  * from the address of a node or load balancer, and would block hostPorts and NodePorts too. */
@@ -1147,9 +1163,7 @@ static void match_cluster_ip(struct builder *b)
 
 	if (range.ip.len == 0 || ip_prefix_has(range, &b->settings->local_ip))
 		b->incomplete = true;
-	nftnl_expr_set_u8(nft_load_ct(b->rule, b->six ? NFT_CT_DST_IP6 : NFT_CT_DST_IP, NFT_REG_1),
-			  NFTNL_EXPR_CT_DIR, IP_CT_DIR_ORIGINAL);
-	nft_compare_prefix(b->rule, IS, range);
+	match_first_destination(b, range);
 }
 
 /* This works for IPv6 too, because Weft's IPv6 addresses end with the IPv4 address. */
@@ -1225,6 +1239,10 @@ static void add_address_match(struct builder *b, const struct step *step)
 		break;
 	case TO_CLUSTER_IP:
 		match_cluster_ip(b);
+		break;
+	case TO_DOOR:
+		match_first_destination(b,
+					(struct ip_prefix){ ip_from4(WEFT_DOORS), WEFT_DOORS_LEN });
 		break;
 	case REVERSE_PATH:
 	case NO_REVERSE_PATH:
@@ -1497,6 +1515,9 @@ static void add_statement(struct builder *b, const struct step *step)
 		if (settings->overlay_ip == 0)
 			b->incomplete = true;
 		nft_translate_source(rule, overlay_ip_of(b));
+		break;
+	case SNAT_TO_VISITOR:
+		nft_translate_source(rule, ip_from4(WEFT_VISITOR));
 		break;
 	case KEEP_SOURCE:
 		nft_load_address(rule, IP_SADDR, b->six ? 16 : 4, NFT_REG_1);

@@ -7,6 +7,7 @@ import os
 import re
 
 from wefttest import NotYet, wait_until
+from wefttest.layout import door_of
 from wefttest.place import Netns
 from wefttest.runtimes.engine import PORT
 
@@ -61,7 +62,8 @@ def comparisons(node, pods, records):
     yield ("hostPorts", [(*key["concat"], *to["concat"])
                          for key, to in elements(table, "map", "host_ports")],
            [(address, protocol, port, pod.address, PORT)
-            for pod in pods for port, protocol in pod.ports for address in own])
+            for pod in pods for port, protocol in pod.ports
+            for address in (*own, door_of(pod.address))])
     yield ("the pods' own ends",
            [(links.get(link["link_index"]), a["local"]) for pod in pods
             for link in pod.json("ip", "-j", "addr", "show") if "link_index" in link

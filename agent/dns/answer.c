@@ -22,6 +22,8 @@ enum {
 	/* Disable caching: lookups are cheap, and caches would keep returning stopped
 	 * containers. */
 	TTL_S = 0,
+	/* Only this tells Docker's own answers from those that it has fetched from outside. */
+	DOCKER_TTL_S = 600,
 	ADDRESSES_MAX = 1024,
 	FLAG_RESPONSE = 0x8000,
 	FLAG_AUTHORITATIVE = 0x0400,
@@ -39,6 +41,7 @@ struct lookup {
 	ns_rr question;
 	char name[NS_MAXDNAME]; /* the queried name, in lower case */
 	bool is_host;
+	bool is_on_bridge;            /* a container of this name shares a bridge with the client */
 	char client[1 + TEXT_IP_MAX]; /* the client's key in the table: "@ADDRESS" */
 	struct writer *reply;
 };
@@ -212,6 +215,35 @@ static enum answer_step reply_empty(const struct lookup *l, ns_rcode code)
 	return ANSWER_REPLY;
 }
 
+/* Containers that share a bridge go on using it, because an application that was written for the
+ * bridge may trust only its addresses. If the container in `row` has one with the client, this
+ * replaces its address, and returns true. */
+static bool prefer_bridge(const struct lookup *l, struct table_row *row)
+{
+	struct reader bridges = table_find(l->table, l->client, "bridge"), there;
+	char key[1 + TABLE_WORD_SIZE], scope[1 + TABLE_WORD_SIZE];
+	struct table_row bridge;
+
+	snprintf(key, sizeof(key), "@%s", row->value);
+	while (table_next(&bridges, &bridge)) {
+		snprintf(scope, sizeof(scope), "+%s", bridge.value);
+		there = table_find(l->table, key, scope);
+		if (there.left > 0 && table_next(&there, row))
+			return true;
+	}
+	return false;
+}
+
+static bool shares_bridge(const struct lookup *l, struct reader rows)
+{
+	struct table_row row;
+
+	while (table_next(&rows, &row))
+		if (prefer_bridge(l, &row))
+			return true;
+	return false;
+}
+
 /* Replies with the addresses in `rows`. The table marks addresses on nodes that are down with '~',
  * which sorts them last. We return those only if there are no others. They are still worth trying
  * then, because often only the node's agent is down while its containers run. */
@@ -233,6 +265,8 @@ static enum answer_step reply_addresses(const struct lookup *l, struct reader ro
 		if (is_down && has_live)
 			break;
 		has_live = !is_down;
+		if (l->is_on_bridge && !prefer_bridge(l, &row))
+			continue;
 		if (text_parse_ip(row.value + is_down, addresses[n].b, &addresses[n].len) &&
 		    addresses[n].len == len)
 			n++;
@@ -241,6 +275,15 @@ static enum answer_step reply_addresses(const struct lookup *l, struct reader ro
 	for (size_t i = 0; i < n_sent; i++)
 		add_record(l, (struct bytes){ addresses[(l->query->turn + i) % n].b, len });
 	return ANSWER_REPLY;
+}
+
+/* The names on a container's bridge come first. Its `db` must remain its own when another
+ * application brings a `db` to the Weft network. Only Docker knows all containers on a bridge. */
+static enum answer_step reply_beside_bridge(struct lookup *l, struct reader rows)
+{
+	l->is_on_bridge = shares_bridge(l, rows);
+	(void)reply_addresses(l, rows);
+	return l->is_on_bridge ? ANSWER_REPLY : ANSWER_ASK_BRIDGE;
 }
 
 static enum answer_step reply_reverse(const struct lookup *l, const struct ip *ip)
@@ -277,6 +320,8 @@ static enum answer_step pass_on(const struct lookup *l)
 	(void)reply_empty(l, ns_r_servfail);
 	if (strcmp(row.value, "host") == 0)
 		return ANSWER_ASK_HOST;
+	if (strcmp(row.value, "both") == 0)
+		return ANSWER_ASK_BOTH;
 	return strcmp(row.value, "docker") == 0 ? ANSWER_ASK_DOCKER : ANSWER_LATER;
 }
 
@@ -317,7 +362,29 @@ enum answer_step answer_query(struct bytes table, const struct query *query, str
 	if (parse_reverse(l.name, &ip) && is_in_range(table, &ip))
 		return reply_reverse(&l, &ip);
 	found = find_plain(&l, l.name);
+	if (found.left > 0 && table_find(table, l.client, "bridge").left > 0)
+		return reply_beside_bridge(&l, found);
 	if (found.left == 0 && !l.is_host)
 		found = find_qualified(&l, l.name);
 	return found.left > 0 ? reply_addresses(&l, found) : pass_on(&l);
+}
+
+bool answer_is_from_bridge(struct bytes table, struct bytes reply)
+{
+	struct ip ip = { 0 };
+	ns_msg message;
+	ns_rr record;
+
+	if (ns_initparse(reply.data, (int)reply.len, &message) < 0 ||
+	    ns_msg_getflag(message, ns_f_rcode) != ns_r_noerror)
+		return false;
+	/* A container on a bridge may lack any record but that of its IPv4 address. */
+	if (ns_msg_count(message, ns_s_an) == 0)
+		return ns_parserr(&message, ns_s_qd, 0, &record) == 0 && record.type != ns_t_a;
+	if (ns_parserr(&message, ns_s_an, 0, &record) < 0 || record.ttl != DOCKER_TTL_S ||
+	    (record.type != ns_t_a && record.type != ns_t_aaaa) || record.rdlength > sizeof(ip.b))
+		return false;
+	ip.len = (uint8_t)record.rdlength;
+	memcpy(ip.b, record.rdata, ip.len);
+	return !is_in_range(table, &ip);
 }

@@ -51,6 +51,9 @@ enum answer_step {
 	ANSWER_LATER, /* retry shortly: the agent has not added this client to the table yet */
 	ANSWER_ASK_HOST,
 	ANSWER_ASK_DOCKER,
+	ANSWER_ASK_BOTH, /* Docker, and then the host's servers */
+	/* `reply` holds our answer, which yields to Docker's if answer_is_from_bridge(). */
+	ANSWER_ASK_BRIDGE,
 };
 
 /* Returns true if the client is allowed to query: it is the host, or is in the pod range. */
@@ -58,6 +61,8 @@ bool answer_serves(struct bytes table, const struct ip *client);
 /* Decides how to handle a query, and writes the reply. `reply` must be empty, with room for at
  * least 512 bytes. If the answers do not fit, the DNS truncation flag is set. */
 enum answer_step answer_query(struct bytes table, const struct query *query, struct writer *reply);
+/* Returns true if this reply of Docker's resolver is about a container on a bridge. */
+bool answer_is_from_bridge(struct bytes table, struct bytes reply);
 
 /* ---- frame.c: DNS messages over TCP */
 
@@ -90,7 +95,7 @@ struct forward {
 		struct sockaddr any;
 		struct sockaddr_in v4;
 		struct sockaddr_in6 v6;
-	} servers[FORWARD_SERVERS_MAX];
+	} servers[1 + FORWARD_SERVERS_MAX];
 	size_t n_servers, tries_left;
 	size_t next; /* the server for the next try, modulo n_servers */
 	int timeout_ms;

@@ -11,6 +11,9 @@
 
 #include "weft/containers.h"
 
+/* Docker knows its own names at once, and takes longer only if it is asking other servers. */
+enum { BRIDGE_MS = 1000 };
+
 static void read_settings(struct forward *forward, const struct query *query)
 {
 	struct __res_state resolver = { 0 };
@@ -32,15 +35,19 @@ static void read_settings(struct forward *forward, const struct query *query)
 	res_nclose(&resolver);
 }
 
-/* Directs the query to the resolver that Docker runs inside the asking container.
+/* Directs the query first to the resolver that Docker runs inside the asking container.
  * plugin/sandbox_dns.c makes that resolver reachable at the container's address, on
  * WEFT_DNS_DOCKER_PORT. */
 static void use_docker(struct forward *forward, const struct ip *container)
 {
+	memmove(forward->servers + 1, forward->servers,
+		forward->n_servers * sizeof(*forward->servers));
 	forward->servers[0].v4 = (struct sockaddr_in){ AF_INET,
 						       htons(WEFT_DNS_DOCKER_PORT),
 						       { htonl(ip_last4(container)) } };
-	forward->n_servers = forward->tries_left = 1;
+	forward->next = 0;
+	forward->n_servers++;
+	forward->tries_left++;
 }
 
 void forward_end(struct forward *forward)
@@ -88,7 +95,11 @@ enum progress forward_begin(struct forward *forward, const struct query *query,
 {
 	*forward = (struct forward){ .socket.fd = -1, .by_tcp = query->by_tcp };
 	read_settings(forward, query);
-	if (step == ANSWER_ASK_DOCKER)
+	if (step == ANSWER_ASK_DOCKER || step == ANSWER_ASK_BRIDGE)
+		forward->n_servers = forward->tries_left = 0;
+	if (step == ANSWER_ASK_BRIDGE)
+		forward->timeout_ms = BRIDGE_MS;
+	if (step != ANSWER_ASK_HOST)
 		use_docker(forward, &query->client);
 	return try_next(forward, query, now);
 }

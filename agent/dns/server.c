@@ -42,6 +42,7 @@ struct job {
 	struct sockaddr_storage from;
 	struct query query; /* its message is in `asked` */
 	struct frame asked, reply;
+	enum answer_step step; /* why the query is being forwarded */
 	struct forward forward;
 	struct instant since; /* when the query arrived, or the wait for it began */
 };
@@ -153,7 +154,9 @@ static enum job_state follow_forward(const struct server *server, struct job *jo
 {
 	if (progress == PROGRESS_WAITS)
 		return JOB_FORWARDING;
-	if (progress == PROGRESS_DONE)
+	if (progress == PROGRESS_DONE &&
+	    (job->step != ANSWER_ASK_BRIDGE ||
+	     answer_is_from_bridge(server->table, frame_message(&job->forward.frame))))
 		frame_fill(&job->reply, frame_message(&job->forward.frame));
 	forward_end(&job->forward);
 	return write_reply(server, job);
@@ -174,8 +177,9 @@ static enum job_state look_up(struct server *server, struct job *job)
 	if (step == ANSWER_LATER && instant_diff_ms(server->now, job->since) < PATIENCE_MS)
 		return JOB_LOOKING;
 	frame_fill(&job->reply, writer_bytes(&reply));
-	if (step != ANSWER_ASK_HOST && step != ANSWER_ASK_DOCKER)
+	if (step == ANSWER_REPLY || step == ANSWER_LATER)
 		return write_reply(server, job);
+	job->step = step;
 	return follow_forward(server, job,
 			      forward_begin(&job->forward, &job->query, step, server->now));
 }

@@ -56,12 +56,13 @@ static int ask_cni(struct client *client, Weft__Local__Cni cni, int reach_ms, co
 	return ask_agent(client, &request, reach_ms, fds);
 }
 
-static const Weft__Local__Status *ask_status(struct client *client, int reach_ms)
+static const Weft__Local__Status *ask_status(struct client *client, bool holders, int reach_ms)
 {
 	Weft__Local__Request request = WEFT__LOCAL__REQUEST__INIT;
 	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
 
-	ask.pods = true;
+	ask.pods = !holders;
+	ask.holders = holders;
 	request.what_case = WEFT__LOCAL__REQUEST__WHAT_STATUS;
 	request.status = &ask;
 	return ask_agent(client, &request, reach_ms, NULL) < 0 ? NULL : client->answer->status;
@@ -69,12 +70,17 @@ static const Weft__Local__Status *ask_status(struct client *client, int reach_ms
 
 const Weft__Local__Status *client_status(struct client *client)
 {
-	return ask_status(client, REACH_MS);
+	return ask_status(client, false, REACH_MS);
 }
 
 const Weft__Local__Status *client_status_if_running(struct client *client)
 {
-	return ask_status(client, 0);
+	return ask_status(client, false, 0);
+}
+
+const Weft__Local__Status *client_holders(struct client *client)
+{
+	return ask_status(client, true, 0);
 }
 
 const Weft__Local__Pod *client_add(struct client *client, const struct plugin_pod *pod)
@@ -91,17 +97,13 @@ const Weft__Local__Pod *client_add(struct client *client, const struct plugin_po
 	return NULL;
 }
 
-/* An update normally waits a few seconds for an agent that is not running. The exception is an
- * update with no name and no ports, which unpublishes the ports of a stopping container. Waiting
- * there would delay every `docker stop` while the agent is down. */
 int client_update(struct client *client, const struct plugin_pod *pod)
 {
 	SCOPED_ARENA(arena);
 	Weft__Local__Cni cni = plugin_encode(pod, "ADD", &arena);
-	int reach_ms = pod->name || pod->ports->child ? REACH_MS : 0;
 
 	cni.update = true;
-	return ask_cni(client, cni, reach_ms, NULL);
+	return ask_cni(client, cni, REACH_MS, NULL);
 }
 
 /* If the agent is not running, we remove the container's veth ourselves, and the agent frees the

@@ -21,6 +21,8 @@ void client_done(struct client *client);
 const Weft__Local__Status *client_status(struct client *client);
 /* Unlike client_status(), this does not wait for an agent to start. */
 const Weft__Local__Status *client_status_if_running(struct client *client);
+/* Like client_status_if_running(), with the holders of addresses instead of the pods. */
+const Weft__Local__Status *client_holders(struct client *client);
 /* Asks the agent to attach a container. As a side effect, the calling process enters the network
  * namespace pod->netns, and stays there. */
 const Weft__Local__Pod *client_add(struct client *client, const struct plugin_pod *pod);

@@ -4,7 +4,6 @@
  * network, as a pod. After each call, a separate process runs a sweep. */
 #include "plugin/docker.h"
 
-#include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <net/if.h>
@@ -14,67 +13,73 @@
 
 #include "base/text.h"
 #include "io/netlink/netlink.h"
-#include "plugin/client.h"
+#include "plugin/subnet.h"
 
 #define OWN_NETNS "/proc/self/ns/net"
 
-enum {
-	/* How long we wait after Join for Docker to move the veth into the container. */
-	START_MS = 60000,
-	NOTE_SIZE = 256,
-};
+/* How long we wait after Join for Docker to move the veth into the container. */
+enum { START_MS = 60000 };
 
-/* ---- notes: short strings that we save for later calls, such as a network's name */
+/* ---- what calls and sweeps have in common */
 
-/* Each note is stored as the target of a symbolic link, because creating a link is atomic. */
-
-static void write_note(const char *directory, const char *id, const char *text)
+int docker_describe(const char *api, const cJSON *network, const cJSON *container,
+		    struct docker_endpoint *endpoint, struct plugin_pod *pod, struct err *err)
 {
-	int dir = open(directory, O_DIRECTORY | O_CLOEXEC);
+	struct docker_network own = docker_notes_network(&endpoint->id, network);
+	struct sandbox *sandbox = &endpoint->sandbox;
+	SCOPED_JSON(networks, NULL);
 
-	if (symlinkat(text, dir, id) == 0)
-		(void)fsync(dir);
-	close(dir);
-}
-
-/* Reads the note for a network or endpoint ID into `ret`, or stores "" if there is none. */
-static void read_note(const char *directory, const char *id, char ret[static NOTE_SIZE])
-{
-	int dir = open(directory, O_DIRECTORY | O_CLOEXEC);
-	ssize_t len = readlinkat(dir, id, ret, NOTE_SIZE - 1);
-
-	ret[len > 0 ? len : 0] = '\0';
-	close(dir);
-}
-
-static void remove_note(const char *directory, const char *id)
-{
-	int dir = open(directory, O_DIRECTORY | O_CLOEXEC);
-
-	(void)unlinkat(dir, id, 0);
-	close(dir);
-}
-
-/* A network's name is available only from Docker's API, but a starting dockerd runs its containers
- * before it serves the API. We therefore save the name when we first see it. If there is no saved
- * name either, we use the network's ID. Networks on different hosts are matched by name, so the
- * container cannot reach those on other hosts until a sweep corrects it. */
-int docker_set_network(struct plugin_pod *pod, const struct docker_id *id, const cJSON *network,
-		       uint32_t host_ifindex, struct err *err)
-{
-	bool internal = cJSON_IsTrue(json_member(network, "Internal"));
-	char note[NOTE_SIZE], *name;
-
+	*sandbox = sandbox_of(endpoint->status, endpoint->pod, pod->netns, own.is_internal);
+	if (container && !docker_is_on_others(container, network))
+		sandbox->gateway = GATEWAY_WEFT;
+	else if (container && (networks = docker_api_get(api, "/", "networks", "")))
+		sandbox->gateway = docker_decode_bridges(container, networks, pod);
+	if (docker_notes_read(&endpoint->id, NOTE_OWN_DNS, (char[NOTE_SIZE]){ 0 }))
+		plugin_add_label(pod, LABEL_RESOLVER, RESOLVER_CUSTOM);
 	if (network) {
-		snprintf(note, sizeof(note), "%s %s", internal ? "internal" : "open",
-			 json_text_of(network, "Name"));
-		write_note(DOCKER_NETWORK_NOTES, id->network, note);
-	} else {
-		read_note(DOCKER_NETWORK_NOTES, id->network, note);
+		docker_asker_resume();
+		pod->holder = plugin_holder(own.name, pod->name);
 	}
-	name = strchr(note, ' ');
-	return plugin_set_network(pod, name ? name + 1 : id->network, !begins_with(note, "open "),
-				  host_ifindex, err);
+	return plugin_set_network(pod, own.name, own.is_internal, sandbox_order(sandbox), err);
+}
+
+void docker_forget(const struct docker_id *id)
+{
+	int lock = docker_notes_lock();
+
+	docker_ports_release(id);
+	for (enum note_kind kind = 0; kind < NOTE_KINDS; kind++)
+		docker_notes_remove(id, kind);
+	docker_notes_unlock(lock);
+}
+
+/* The subnet appears only when Docker has added the addresses of all endpoints that have joined,
+ * and hide_subnet() removes it for each further one. */
+void docker_set_up(const struct sandbox *sandbox, int wait_ms, struct log *log)
+{
+	struct err err = { 0 };
+	int result = sandbox_set_up(sandbox, wait_ms, &err), lock;
+
+	if (result == 0) {
+		lock = docker_notes_lock();
+		result = subnet_show(sandbox->ranges[0],
+				     docker_notes_count_endpoints(sandbox->path), &err);
+		docker_notes_unlock(lock);
+	}
+	/* A timeout means that the container's namespace or interface did not appear. The container
+	 * has then exited or never started, so there is nothing to report. */
+	if (result < 0 && result != -ETIMEDOUT)
+		log_line(log, LOG_ERR, "%s: %s -> the container may lack routes or DNS",
+			 sandbox->path, ERR_TEXT(&err));
+}
+
+static void hide_subnet(const struct sandbox *sandbox)
+{
+	int lock = docker_notes_lock();
+
+	if (sandbox_enter(sandbox->path))
+		subnet_hide(sandbox->ranges[0]);
+	docker_notes_unlock(lock);
 }
 
 /* ---- handlers for Docker's network driver calls */
@@ -101,58 +106,84 @@ static int move_link(const struct plugin_pod *pod, const char *name, int netns_f
 /* Docker wants the address before the container has a network namespace, but the agent needs a
  * namespace to attach. We therefore give the agent a temporary one, and then move the new interface
  * to the host's namespace. Docker later moves it from there into the container. */
-static int create_endpoint(struct client *client, const cJSON *call, const struct docker_id *id,
-			   cJSON *ret)
+static int create_endpoint(struct client *client, const char *api, const cJSON *call,
+			   const struct docker_id *id, cJSON *ret)
 {
 	int node_fd = open(OWN_NETNS, O_RDONLY | O_CLOEXEC);
 	SCOPED_POD(pod, id->pod);
 
 	pod.netns = OWN_NETNS;
+	pod.holder = docker_asker_find(api, call, id);
 	if (node_fd < 0 || unshare(CLONE_NEWNET) < 0)
 		return err_set(&client->err, errno, "create a network namespace");
 	if (docker_decode_endpoint(call, &pod, &client->err) < 0 || !client_add(client, &pod))
 		return -EINVAL;
-	/* Reject an IPv6-only endpoint. If we supplied no IPv4 gateway, Docker would also connect
-	 * the container to its own bridge, and publish the ports there instead of through Weft. */
 	if (!*client->answer->pod->ip) {
 		(void)client_del(client, &pod);
 		return err_refuse(&client->err, EINVAL,
 				  "Docker needs IPv4: set WEFT_FAMILIES=v6,v4 in place of v6");
 	}
+	if (docker_has_own_dns(call))
+		docker_notes_write(id, NOTE_OWN_DNS, "yes");
 	docker_encode_endpoint(call, client->answer->pod, ret);
 	return move_link(&pod, id->link, node_fd, &client->err);
 }
 
-static struct sandbox find_sandbox(const Weft__Local__Status *status, const struct docker_id *id,
-				   const char *path)
+static bool find_pod(struct docker_endpoint *endpoint)
 {
-	for (size_t i = 0; i < status->n_pods; i++)
-		if (strcmp(status->pods[i]->container_id, id->pod) == 0)
-			return sandbox_of(status, status->pods[i], path);
-	return (struct sandbox){ 0 };
+	for (size_t i = 0; endpoint->status && i < endpoint->status->n_pods; i++)
+		if (strcmp(endpoint->status->pods[i]->container_id, endpoint->id.pod) == 0)
+			endpoint->pod = endpoint->status->pods[i];
+	return endpoint->pod;
+}
+
+/* The container is locked, so we cannot inspect it. Docker's list shows its networks too. */
+static int describe_joining(const char *api, const cJSON *network, struct docker_endpoint *endpoint,
+			    struct plugin_pod *pod, struct err *err)
+{
+	SCOPED_JSON(similar, NULL);
+	const cJSON *container = NULL;
+
+	if (network)
+		similar = docker_api_get(api, "/containers/json?all=1&filters={\"name\":[\"",
+					 pod->name, "\"]}");
+	JSON_FOR_EACH (listed, similar)
+		if (strcmp(docker_listed_name(listed), pod->name) == 0)
+			container = listed;
+	return docker_describe(api, network, container, endpoint, pod, err);
 }
 
 static int join_endpoint(struct client *client, const char *api, const cJSON *call,
-			 const struct docker_id *id, struct sandbox *ret)
+			 const struct docker_id *id, struct log *log, struct sandbox *ret)
 {
 	SCOPED_JSON(network, docker_api_get(api, "/networks/", id->network, ""));
 	const char *name = docker_find_name(network, id);
-	const Weft__Local__Status *status;
+	SCOPED_CLIENT(asking);
+	struct docker_endpoint endpoint = { *id, client_status(&asking) };
 	SCOPED_POD(pod, id->pod);
 
 	if (access(api, F_OK) < 0 || (network && !name))
 		return err_refuse(&client->err, ENOENT,
 				  "this dockerd does not listen at %s: see 'man weft-docker'", api);
-	if (!(status = client_status(client)))
-		return -EIO;
+	if (!find_pod(&endpoint))
+		return err_refuse(&client->err, EIO, "%s",
+				  endpoint.status ? "the agent has lost this address: try again"
+						  : asking.err.text);
 	pod.name = name ?: id->pod;
 	pod.netns = json_text_of(call, "SandboxKey");
-	*ret = find_sandbox(status, id, pod.netns);
 	plugin_add_label(&pod, LABEL_INCOMPLETE, "");
-	if (docker_set_network(&pod, id, network, ret->host_ifindex, &client->err) < 0)
+	docker_notes_write(id, NOTE_SANDBOX, pod.netns);
+	docker_ports_save(id, docker_find_portmap(call));
+	if (describe_joining(api, network, &endpoint, &pod, &client->err) < 0 ||
+	    client_update(client, &pod) < 0)
 		return -EINVAL;
-	write_note(DOCKER_ENDPOINT_NOTES, id->endpoint, pod.netns);
-	return client_update(client, &pod);
+	/* For all we know, the ports are in use because the container's own bridge has them. */
+	if (docker_ports_follow(client, &endpoint, log) < 0 &&
+	    endpoint.sandbox.gateway != GATEWAY_UNKNOWN)
+		return -EINVAL;
+	*ret = endpoint.sandbox;
+	hide_subnet(ret);
+	return 0;
 }
 
 /* Docker waits for EndpointOperInfo before it starts the container's program, but not for the work
@@ -160,25 +191,27 @@ static int join_endpoint(struct client *client, const char *api, const cJSON *ca
  * another when dockerd restarts, so we must not wait for an agent that is away. */
 static void finish_endpoint(struct client *client, const struct docker_id *id, struct log *log)
 {
-	const Weft__Local__Status *status;
-	struct sandbox sandbox;
+	struct docker_endpoint endpoint = { *id };
 	char path[NOTE_SIZE];
 
-	read_note(DOCKER_ENDPOINT_NOTES, id->endpoint, path);
-	if (access(path, F_OK) < 0 || !(status = client_status_if_running(client)))
+	if (!docker_notes_read(id, NOTE_SANDBOX, path) || access(path, F_OK) < 0)
 		return;
-	sandbox = find_sandbox(status, id, path);
-	docker_set_up(&sandbox, 0, log);
+	endpoint.status = client_status_if_running(client);
+	if (!find_pod(&endpoint))
+		return;
+	endpoint.sandbox = sandbox_of(endpoint.status, endpoint.pod, path,
+				      docker_notes_network(id, NULL).is_internal);
+	docker_set_up(&endpoint.sandbox, 0, log);
 }
 
-static int delete_endpoint(struct client *client, const struct docker_id *id,
-			   const struct plugin_pod *pod)
+static int delete_endpoint(struct client *client, const struct docker_id *id)
 {
-	int result = client_del(client, pod);
+	SCOPED_POD(pod, id->pod);
+	int result = client_del(client, &pod);
 	char sandbox[NOTE_SIZE];
 
-	read_note(DOCKER_ENDPOINT_NOTES, id->endpoint, sandbox);
-	remove_note(DOCKER_ENDPOINT_NOTES, id->endpoint);
+	(void)docker_notes_read(id, NOTE_SANDBOX, sandbox);
+	docker_forget(id);
 	sandbox_release(sandbox);
 	return result;
 }
@@ -188,27 +221,7 @@ static void delete_network(const cJSON *call)
 	struct docker_id id;
 
 	if (sscanf(json_text_of(call, "NetworkID"), "%12[0-9a-f]", id.network) == 1)
-		remove_note(DOCKER_NETWORK_NOTES, id.network);
-}
-
-/* Rejects ports that are in use on the node, because a mapping would divert the clients of a server
- * such as sshd. Docker leaves this check to the driver. */
-static int publish_ports(struct client *client, const struct plugin_pod *pod)
-{
-	JSON_FOR_EACH (mapping, pod->ports) {
-		const char *protocol = json_text_of(mapping, "protocol");
-		struct sockaddr_in at = { AF_INET, htons(json_u16_of(mapping, "hostPort")) };
-		int tcp = strcmp(protocol, "tcp") == 0;
-		int fd = socket(AF_INET, tcp ? SOCK_STREAM : SOCK_DGRAM, 0);
-
-		inet_pton(AF_INET, json_text_of(mapping, "hostIP"), &at.sin_addr);
-		setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &tcp, sizeof(tcp));
-		if (strcmp(protocol, "sctp") != 0 &&
-		    bind(fd, (struct sockaddr *)&at, sizeof(at)) < 0 && errno == EADDRINUSE)
-			host_port_taken(protocol, ntohs(at.sin_port), &client->err);
-		close(fd);
-	}
-	return client->err.code ? -client->err.code : client_update(client, pod);
+		docker_notes_remove_network(&id);
 }
 
 /* Dispatches a driver call by its URL path, such as /NetworkDriver.Join. Calls that are not handled
@@ -217,9 +230,7 @@ static int run_call(struct client *client, const char *api, const char *path, co
 		    struct log *log, cJSON *ret, struct sandbox *ret_joined)
 {
 	const char *verb = path + strcspn(path, ".");
-	bool revoke = strcmp(verb, ".RevokeExternalConnectivity") == 0;
 	struct docker_id id = { 0 };
-	SCOPED_POD(pod, id.pod);
 
 	if (strcmp(verb, ".Activate") == 0)
 		json_add(ret, "Implements", cJSON_CreateRaw("[\"NetworkDriver\"]"));
@@ -235,21 +246,15 @@ static int run_call(struct client *client, const char *api, const char *path, co
 	if (!docker_decode_id(call, &id))
 		return 0;
 	if (strcmp(verb, ".CreateEndpoint") == 0)
-		return create_endpoint(client, call, &id, ret);
+		return create_endpoint(client, api, call, &id, ret);
 	if (strcmp(verb, ".Join") == 0) {
-		if (join_endpoint(client, api, call, &id, ret_joined) < 0)
+		if (join_endpoint(client, api, call, &id, log, ret_joined) < 0)
 			return -EINVAL;
-		docker_encode_join(&id, sandbox_gateway(ret_joined),
-				   ret_joined->addresses[1].len > 0, ret);
+		docker_encode_join(&id, ret);
 	}
 	if (strcmp(verb, ".EndpointOperInfo") == 0)
 		finish_endpoint(client, &id, log);
-	if (strcmp(verb, ".DeleteEndpoint") == 0)
-		return delete_endpoint(client, &id, &pod);
-	if (strcmp(verb, ".ProgramExternalConnectivity") == 0 &&
-	    docker_decode_ports(call, &pod, &client->err) < 0)
-		return -EINVAL;
-	return revoke || pod.ports->child ? publish_ports(client, &pod) : 0;
+	return strcmp(verb, ".DeleteEndpoint") == 0 ? delete_endpoint(client, &id) : 0;
 }
 
 void docker_serve(int fd, int wake_fd, const char *api, struct log *log)
@@ -272,16 +277,4 @@ void docker_serve(int fd, int wake_fd, const char *api, struct log *log)
 	close(wake_fd);
 	if (result == 0 && *joined.path)
 		docker_set_up(&joined, START_MS, log);
-}
-
-void docker_set_up(const struct sandbox *sandbox, int wait_ms, struct log *log)
-{
-	struct err err = { 0 };
-	int result = sandbox_set_up(sandbox, wait_ms, &err);
-
-	/* A timeout means that the container's namespace or interface did not appear. The container
-	 * has then exited or never started, so there is nothing to report. */
-	if (result < 0 && result != -ETIMEDOUT)
-		log_line(log, LOG_ERR, "%s: %s -> the container may lack routes or DNS",
-			 sandbox->path, ERR_TEXT(&err));
 }

@@ -31,18 +31,26 @@ cJSON *docker_api_read(int fd, struct arena *arena, const char **ret_word)
 }
 
 /* We use HTTP/1.0 so that dockerd does not reply with chunked encoding, which we cannot parse. */
+int docker_api_ask(const char *api, const char *before, const char *name, const char *after)
+{
+	int fd = cni_is_name(name) ? talk_dial(api) : -1;
+
+	if (fd >= 0 && dprintf(fd, "GET %s%s%s HTTP/1.0\r\n\r\n", before, name, after) > 0)
+		return fd;
+	close(fd);
+	return -1;
+}
+
 cJSON *docker_api_get(const char *api, const char *before, const char *name, const char *after)
 {
-	int fd = talk_dial(api);
+	int fd = docker_api_ask(api, before, name, after);
 	const char *status = "";
-	cJSON *json = NULL;
+	cJSON *json;
 	SCOPED_ARENA(arena);
 
 	if (fd < 0)
 		return NULL;
-	if (cni_is_name(name) &&
-	    dprintf(fd, "GET %s%s%s HTTP/1.0\r\n\r\n", before, name, after) > 0)
-		json = docker_api_read(fd, &arena, &status);
+	json = docker_api_read(fd, &arena, &status);
 	close(fd);
 	if (strcmp(status, "200") == 0)
 		return json;

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "cni-shim/host_veth.h"
-#include "plugin/client.h"
+#include "plugin/subnet.h"
 
 enum {
 	GATHER_MS = 20,
@@ -45,7 +45,7 @@ static bool notice_new_dockerd(struct sweep *sweep)
 }
 
 /* Sends a container's name, labels and aliases to the agent, and returns false if this must be
- * retried. It also sets up the routes and DNS rules inside the container again: the process that
+ * retried. It also sets up the container's ports, routes and DNS rules again: the process that
  * should have done so at the start may have been killed, and a restarted dockerd runs its DNS
  * resolver on different ports. */
 static bool complete_pod(struct sweep *sweep, const Weft__Local__Status *status,
@@ -56,21 +56,25 @@ static bool complete_pod(struct sweep *sweep, const Weft__Local__Status *status,
 	SCOPED_JSON(container, docker_api_get(sweep->api, "/containers/", name, "/json"));
 	SCOPED_POD(pod, id->pod);
 	SCOPED_CLIENT(client);
-	struct sandbox sandbox;
+	struct docker_endpoint endpoint = { *id, status, known };
 	int result;
 
 	pod.name = name;
 	if (!docker_decode_container(container, id, &pod))
 		return false;
-	sandbox = sandbox_of(status, known, pod.netns);
-	result = docker_set_network(&pod, id, network, sandbox.host_ifindex, &client.err)
-			 ?: client_update(&client, &pod);
+	result = docker_describe(sweep->api, network, container, &endpoint, &pod, &client.err);
+	if (endpoint.sandbox.gateway == GATEWAY_UNKNOWN)
+		return false;
+	result = result ?: client_update(&client, &pod);
 	if (result == -EINVAL)
 		log_line(sweep->log, LOG_ERR, "%s: %s -> not labelled", name, client.err.text);
 	else if (result < 0)
 		return false;
 	if (fork() == 0) {
-		docker_set_up(&sandbox, 0, sweep->log);
+		if (docker_ports_follow(&client, &endpoint, sweep->log) < 0)
+			log_line(sweep->log, LOG_ERR, "%s: %s -> its ports may be closed", name,
+				 client.err.text);
+		docker_set_up(&endpoint.sandbox, 0, sweep->log);
 		_exit(EXIT_SUCCESS);
 	}
 	json_add_string(sweep->complete, id->pod, json_text_of(container, "Id"));
@@ -79,7 +83,8 @@ static bool complete_pod(struct sweep *sweep, const Weft__Local__Status *status,
 
 /* Removes a pod that Docker no longer lists, and returns true on success. If the pod's veth is up,
  * a container is still using it whatever the API says, so we keep the pod. */
-static bool remove_pod(struct sweep *sweep, const Weft__Local__Pod *known)
+static bool remove_pod(struct sweep *sweep, const Weft__Local__Pod *known,
+		       const struct docker_id *id)
 {
 	SCOPED_POD(gone, known->container_id);
 	SCOPED_CLIENT(client);
@@ -87,6 +92,7 @@ static bool remove_pod(struct sweep *sweep, const Weft__Local__Pod *known)
 	if (known->since_ms < UNLISTED_MS || host_veth_is_up(gone.id, known->ifname) ||
 	    client_del(&client, &gone) < 0)
 		return false;
+	docker_forget(id);
 	log_line(sweep->log, LOG_INFO, "Docker no longer has %s -> removed", gone.id);
 	return true;
 }
@@ -121,10 +127,29 @@ static bool sweep_pods(struct sweep *sweep)
 		network = json_member(networks, id.network);
 		if (!(docker_find_name(network, &id)
 			      ? complete_pod(sweep, status, pod, &id, network)
-			      : remove_pod(sweep, pod)))
+			      : remove_pod(sweep, pod, &id)))
 			done = false;
 	}
 	return done;
+}
+
+/* With live-restore, containers outlive dockerd. The next one must find their interfaces, or it
+ * cannot connect them to another network. */
+static void prepare_for_restore(void)
+{
+	SCOPED_CLIENT(client);
+	const Weft__Local__Status *status = client_status_if_running(&client);
+
+	if (!status || fork() != 0)
+		return;
+	for (size_t i = 0; i < status->n_pods; i++) {
+		const Weft__Local__Pod *pod = status->pods[i];
+
+		if (docker_parse_id(pod->container_id, &(struct docker_id){ 0 }) &&
+		    sandbox_enter(pod->netns))
+			subnet_add_narrow(sandbox_of(status, pod, pod->netns, false).ranges[0]);
+	}
+	_exit(EXIT_SUCCESS);
 }
 
 /* Reads Docker's events, and removes each container that they mention from sweep->complete, so that
@@ -144,6 +169,7 @@ static bool read_events(struct sweep *sweep)
 		return true;
 	close(sweep->events_fd);
 	sweep->events_fd = -1;
+	prepare_for_restore();
 	return false;
 }
 

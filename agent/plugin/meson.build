@@ -11,8 +11,8 @@ plugin_dep = declare_dependency(
 	link_args: '-Wl,--gc-sections')
 
 # netavark takes the name of the file as the name of the driver.
-weft_netavark = executable('weft', 'netavark.c',
-	dependencies: plugin_dep,
+weft_netavark = executable('weft', 'netavark.c', 'subnet.c',
+	dependencies: [plugin_dep, io_dep],
 	link_with: version_lib,
 	link_args: '-Wl,-u,weft_version_text', # keeps the version and FORTIFY marker for 'strings'
 	implicit_include_directories: false,
@@ -20,7 +20,8 @@ weft_netavark = executable('weft', 'netavark.c',
 	install_dir: get_option('libexecdir') / 'netavark')
 
 weft_docker = executable('weft-docker', 'docker_main.c', 'docker.c', 'docker_api.c',
-	'docker_sweep.c', 'sandbox.c', 'sandbox_dns.c',
+	'docker_asker.c', 'docker_notes.c', 'docker_ports.c', 'docker_sweep.c', 'sandbox.c',
+	'sandbox_dns.c', 'subnet.c',
 	dependencies: [plugin_dep, io_dep],
 	link_with: version_lib,
 	implicit_include_directories: false,

@@ -6,8 +6,10 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/text.h"
 #include "cni-shim/talk.h"
 #include "plugin/client.h"
+#include "plugin/subnet.h"
 #include "weft/limits.h"
 #include "weft/net.h"
 #include "weft/version.h"
@@ -40,6 +42,7 @@ static bool has_published(struct client *client, const struct plugin_pod *pod)
 static int attach_container(struct client *client, const struct plugin_pod *pod, cJSON *ret)
 {
 	const Weft__Local__Status *status;
+	struct ip_prefix range;
 
 	if (pod->ports->child && has_published(client, pod))
 		cJSON_DeleteItemFromObject(pod->runtime, "portMappings");
@@ -53,7 +56,9 @@ static int attach_container(struct client *client, const struct plugin_pod *pod,
 		json_add_string(json_add(ret, "dns_server_ips", cJSON_CreateArray()), NULL,
 				status->ipv6_only ? status->overlay_ip6 : WEFT_POD_GATEWAY_TEXT);
 	}
-	return status ? 0 : -EIO;
+	if (!status || !text_parse_network(status->range, range.ip.b, &range.ip.len, &range.len))
+		return -EIO;
+	return subnet_show(range, 0, &client->err);
 }
 
 static int run_verb(struct client *client, const char *verb, const char *netns, cJSON **ret)

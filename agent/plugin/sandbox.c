@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Enters a Docker container's network namespace (its "sandbox"), and adds routes to the pod range.
+ * Enters a Docker container's network namespace (its "sandbox"), and adds its routes.
  *
  * A container on two Weft networks has two interfaces, and the node accepts each source address
  * only from the interface that it belongs to. Routing rules therefore select a table by source
@@ -9,15 +9,18 @@
  *   rule                                 routes in its table
  *   8700: from 10.32.0.2 lookup 8705     default dev eth0
  *   8700: from 10.32.0.3 lookup 8707     default dev eth1
- *   8701: from all lookup 8700           10.32.0.0/12 dev eth0 metric 5, and dev eth1 metric 7
+ *   8701: from all lookup 8700           10.32.0.0/12 dev eth0 metric 2005, and dev eth1 2007
+ *   32766: from all lookup main          default dev eth0 metric 2005, and dev eth1 2007
  *
  * Here 5 and 7 are the interface indices of the veths on the host. The older interface has the
- * lower index, and hence the preferred route.
+ * lower index, and hence the preferred route. A bridge's default route has the metric 0, or 1024
+ * for IPv6.
  */
 #include "plugin/sandbox.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fib_rules.h>
 #include <net/if.h>
 #include <poll.h>
 #include <sched.h>
@@ -30,18 +33,16 @@
 #include "io/netlink/netlink.h"
 #include "weft/net.h"
 
-/* Each container interface gets its own gateway address from 169.254.128.0/19. This link-local
- * range avoids the addresses of cloud metadata services, such as 169.254.169.254. */
-#define GATEWAYS 0xa9fe8000U
-
-enum { N_GATEWAYS = 8192, SHARED_TABLE = 8700, OWN_PRIORITY = 8700, SHARED_PRIORITY = 8701 };
+enum { SHARED_TABLE = 8700, FIRST_METRIC = 2000 };
+enum { OWN_PRIORITY = 8700, SHARED_PRIORITY, SUBNETS_PRIORITY, DEFAULT_PRIORITY };
 
 struct sandbox sandbox_of(const Weft__Local__Status *status, const Weft__Local__Pod *pod,
-			  const char *path)
+			  const char *path, bool is_internal)
 {
 	const char *addresses[] = { pod->ip, pod->ip6 },
 		   *ranges[] = { status->range, status->range6 };
-	struct sandbox sandbox = { .host_ifindex = if_nametoindex(pod->host_if) };
+	struct sandbox sandbox = { .host_ifindex = if_nametoindex(pod->host_if),
+				   .is_internal = is_internal };
 
 	snprintf(sandbox.path, sizeof(sandbox.path), "%s", path);
 	for (size_t i = 0; i < 2; i++) {
@@ -57,9 +58,9 @@ struct sandbox sandbox_of(const Weft__Local__Status *status, const Weft__Local__
 	return sandbox;
 }
 
-uint32_t sandbox_gateway(const struct sandbox *sandbox)
+uint32_t sandbox_order(const struct sandbox *sandbox)
 {
-	return GATEWAYS + sandbox->host_ifindex % N_GATEWAYS;
+	return sandbox->host_ifindex | (uint32_t)sandbox->is_internal << 30;
 }
 
 /* ---- waiting for Docker to create the container's namespace and move the veth into it */
@@ -71,7 +72,7 @@ static bool wait_for(int fd, short event, int64_t end_ms)
 	return left_ms > 0 && poll(&(struct pollfd){ fd, event }, 1, (int)left_ms) > 0;
 }
 
-static bool enter(const char *path)
+bool sandbox_enter(const char *path)
 {
 	int fd = open(path, O_RDONLY | O_CLOEXEC);
 	bool has_entered = setns(fd, CLONE_NEWNET) == 0;
@@ -86,7 +87,7 @@ static bool enter_when_mounted(const char *path, int64_t end_ms)
 	bool has_entered;
 
 	do
-		has_entered = enter(path);
+		has_entered = sandbox_enter(path);
 	while (!has_entered && wait_for(mounts, POLLPRI, end_ms));
 	close(mounts);
 	return has_entered;
@@ -146,19 +147,32 @@ static void put_way_to_dns(struct netlink_batch *batch, struct rtnl_route route)
 	put_route(batch, route, SHARED_TABLE, ip_prefix_of_host(ip_from4(WEFT_POD_GATEWAY)));
 }
 
+/* Before version 25, Docker gives a container a default route even through an internal bridge,
+ * which leads nowhere. These rules use the main table for all but default routes, and then ours. */
+static void put_precedence(struct netlink_batch *batch, struct ip_prefix all, uint32_t own_table,
+			   bool is_wanted)
+{
+	uint16_t type = is_wanted ? RTM_NEWRULE : RTM_DELRULE;
+
+	mnl_attr_put_u32(rtnl_put_rule(batch, type, all, RT_TABLE_MAIN, SUBNETS_PRIORITY),
+			 FRA_SUPPRESS_PREFIXLEN, 0);
+	netlink_batch_tolerate(batch, is_wanted ? EEXIST : ENOENT);
+	rtnl_put_rule(batch, type, all, own_table, DEFAULT_PRIORITY);
+	netlink_batch_tolerate(batch, is_wanted ? EEXIST : ENOENT);
+}
+
 static void put_family(struct netlink_batch *batch, const struct sandbox *sandbox, uint32_t ifindex,
 		       size_t family)
 {
 	struct ip own = sandbox->addresses[family];
 	struct ip_prefix all = { .ip.len = own.len };
-	uint32_t gateway = sandbox_gateway(sandbox),
-		 own_table = SHARED_TABLE + sandbox->host_ifindex;
+	uint32_t own_table = SHARED_TABLE + sandbox->host_ifindex;
 	struct rtnl_route route = {
-		.metric = sandbox->host_ifindex,
+		.metric = FIRST_METRIC + sandbox_order(sandbox),
 		.type = RTN_UNICAST,
 		.protocol = RTNL_PROTOCOL_WEFT,
 		.oif = ifindex,
-		.via = own.len == 4 ? ip_from4(gateway) : ip6_link_local(gateway),
+		.via = own.len == 4 ? ip_from4(WEFT_POD_GATEWAY) : ip6_link_local(WEFT_POD_GATEWAY),
 		.onlink = own.len == 4,
 	};
 	struct rtnl_neigh neigh =
@@ -167,6 +181,11 @@ static void put_family(struct netlink_batch *batch, const struct sandbox *sandbo
 	rtnl_put_neigh(batch, RTM_NEWNEIGH, &neigh, netlink_name_text, "the gateway");
 	put_route(batch, route, own_table, all);
 	put_route(batch, route, SHARED_TABLE, sandbox->ranges[family]);
+	if (!sandbox->is_internal)
+		put_route(batch, route, RT_TABLE_MAIN, all);
+	if (!sandbox->is_internal && sandbox->gateway != GATEWAY_UNKNOWN)
+		put_precedence(batch, all, own_table,
+			       sandbox->gateway == GATEWAY_WEFT_BESIDE_BRIDGE);
 	if (own.len == 4)
 		put_way_to_dns(batch, route);
 	rtnl_put_rule(batch, RTM_NEWRULE, ip_prefix_of_host(own), own_table, OWN_PRIORITY);
@@ -219,7 +238,7 @@ void sandbox_release(const char *path)
 	struct netlink route;
 	struct err err = { 0 };
 
-	if (!enter(path) || netlink_open(&route, NETLINK_ROUTE, &err) < 0)
+	if (!sandbox_enter(path) || netlink_open(&route, NETLINK_ROUTE, &err) < 0)
 		return;
 	(void)rtnl_match_route(&route, ip_from4(WEFT_POD_GATEWAY), &to_dns, &err);
 	netlink_close(&route);

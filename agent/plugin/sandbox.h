@@ -15,7 +15,7 @@
  */
 #include "base/err.h"
 #include "core/api/types.h"
-#include "proto/local.pb-c.h"
+#include "wire/plugin/plugin.h"
 
 struct sandbox {
 	char path[256]; /* the path of the network namespace, or empty if there is none to set up */
@@ -26,13 +26,16 @@ struct sandbox {
 	 * It is empty if container names are disabled (WEFT_NAMES), and DNS is then not
 	 * redirected. */
 	struct ip node;
+	bool is_internal; /* the endpoint's network gives the container no default route */
+	enum docker_gateway gateway;
 };
 
 struct sandbox sandbox_of(const Weft__Local__Status *status, const Weft__Local__Pod *pod,
-			  const char *path);
-/* Returns a gateway address for this endpoint. Docker adds a route to each endpoint's gateway, so
- * two endpoints of a container cannot share one. */
-uint32_t sandbox_gateway(const struct sandbox *sandbox);
+			  const char *path, bool is_internal);
+/* The container sends from the interface for which this is lowest: the oldest one, preferably on a
+ * network that is not internal. That is also the one that has its ports. */
+uint32_t sandbox_order(const struct sandbox *sandbox);
+bool sandbox_enter(const char *path);
 /* Waits up to wait_ms for the namespace and the link, then sets up routes and DNS. Idempotent. */
 int sandbox_set_up(const struct sandbox *sandbox, int wait_ms, struct err *err);
 /* Restores Docker's own DNS if the container has no Weft interface left. */

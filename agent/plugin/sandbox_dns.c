@@ -11,6 +11,7 @@
 
 #include "plugin/sandbox.h"
 
+#include <fcntl.h>
 #include <linux/netfilter_ipv4.h>
 #include <stdio.h>
 
@@ -109,6 +110,9 @@ int sandbox_dns_redirect(struct ip node, struct err *err)
 	batch = nft_begin(&netfilter, NFT_ANY_GENERATION);
 	put_table(&batch, node);
 	result = nft_commit(&batch, err);
+	/* After a commit, closing the socket takes some 20 ms, for which Docker would have to wait.
+	 * This copy puts that off until our short-lived process has answered and exits. */
+	(void)fcntl(netfilter.fd, F_DUPFD_CLOEXEC, 0);
 	netlink_close(&netfilter);
 	return result;
 }

@@ -19,9 +19,12 @@
 /* Present if the container's queries for names outside Weft must go to Docker's embedded resolver
  * instead of the host's DNS servers. Its value is one of the two reasons below. */
 #define LABEL_RESOLVER  "weft/resolver"
-#define RESOLVER_CUSTOM "custom"      /* the container uses --dns or --link */
-#define RESOLVER_BRIDGE "bridge"      /* the container is also on a non-Weft network */
-#define LABEL_ALIAS     "alias.weft/" /* prefix for a container's DNS alias on this network */
+#define RESOLVER_CUSTOM "custom" /* the container uses --dns */
+#define RESOLVER_LINKS  "links"  /* the container uses --link */
+/* A prefix for the ID of each network of another driver that the container is on. The value is the
+ * container's address there, if it has one yet. */
+#define LABEL_BRIDGE "weft/bridge-"
+#define LABEL_ALIAS  "alias.weft/" /* prefix for a container's DNS alias on this network */
 
 /* ---- The agent derives these labels from all of a container's interfaces. */
 
@@ -70,12 +73,15 @@
  *   =10.32.0.2 shop shop-db-1.shop.weft   a reverse name
  *   @10.32.0.2 network shop               this node's container may see that network
  *   @10.32.0.2 ask host                   where its queries for other names go
+ *   @10.32.0.2 bridge 0123456789ab        it is also on that bridge,
+ *   @10.32.0.2 +0123456789ab 172.18.0.2   with that address
  *   @ range 10.32.0.0/12
  *
  * An "ask" line says where a container's queries for external names go: "host" for the host's DNS
  * servers, or "docker" for Docker's resolver inside the container, which knows its bridge networks
- * and its --dns. With "later", queries wait until the agent has the container's details. A
- * container without an "ask" line has no external access, and resolves no external names.
+ * and its --dns. "both" means Docker's, and then the host's if Docker does not answer. With
+ * "later", queries wait until the agent has the container's details. A container without an "ask"
+ * line has no external access, and resolves no external names.
  */
 #define SCOPE_NODES "+node"
 #define SCOPE_PODS  "+pod"

@@ -11,7 +11,9 @@ static const char table[] = "=10.32.0.2 shop db.shop.weft\n"
 			    "=fd00::a20:2 shop db.shop.weft\n"
 			    "@ range 10.32.0.0/12\n"
 			    "@ range fd00::/48\n"
+			    "@10.32.0.2 +b 172.18.0.2\n"
 			    "@10.32.0.2 ask docker\n"
+			    "@10.32.0.2 bridge b\n"
 			    "@10.32.0.2 network shop\n"
 			    "@10.32.0.2 network weft\n"
 			    "@10.32.0.3 network blog\n"
@@ -45,5 +47,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	assert(ask(bytes_of(table), 0x0a200003, input) == 0);
 	assert(ask(bytes_of(table), 0xc0000201, input) == 0);
 	(void)ask(input, 0x0a200002, query);
+	(void)answer_is_from_bridge(bytes_of(table), input);
 	return 0;
 }

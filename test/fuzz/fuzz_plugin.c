@@ -36,7 +36,14 @@ static void decode_as_docker(const cJSON *json)
 	docker_check_network(json, &err);
 	docker_find_name(json, &id);
 	docker_decode_endpoint(json, &pod, &err);
-	docker_decode_ports(json, &pod, &err);
+	docker_has_own_dns(json);
+	JSON_FOR_EACH (item, docker_find_portmap(json))
+		docker_decode_port(item, &(struct host_port){ 0 }, &(uint16_t){ 0 }, &err);
+	docker_decode_bridges(json, json, &pod);
+	docker_is_on_others(json, json);
+	docker_listed_name(json);
+	docker_may_ask(json, json);
+	docker_fits_image(json, json);
 	docker_decode_container(json, &id, &pod);
 	send_to_agent(&pod, true);
 }

@@ -14,6 +14,7 @@ pytestmark = pytest.mark.ci
 
 EXPOSURE = 25  # tenths
 AGENT_EXPOSURE = 26  # systemd counts the capabilities that weftd drops when it has changed its user
+DRIVER_EXPOSURE = 28  # weft-docker opens the ports that containers publish
 SETTING = re.compile(r"^#?(WEFT_[A-Z_]+=.*)$", re.M)
 
 
@@ -36,7 +37,7 @@ def setting_complaints(text):
 
 
 @pytest.mark.parametrize("name, most", [("weftd", AGENT_EXPOSURE), ("weft-etcd", EXPOSURE),
-                                        ("weft-docker", EXPOSURE), ("weft-fast", EXPOSURE),
+                                        ("weft-docker", DRIVER_EXPOSURE), ("weft-fast", EXPOSURE),
                                         ("weft-dns", EXPOSURE)])
 def test_unit_is_confined(name, most):
     unit = f"{build_directory()}/deploy/packaging/{name}.service"

@@ -191,18 +191,43 @@ static void list_node(const struct listing *to, const struct peer_row *row)
  * smuggle data out, so a pod that may not send traffic out of the cluster gets no upstream
  * resolver. A container that is also on a Docker bridge can bypass Weft anyway, so its queries are
  * left to Docker's resolver. */
-static void list_upstreams(const struct listing *to, const char *key, const struct pod *pod)
+static void list_upstreams(const struct listing *to, const char *key, const struct pod *pod,
+			   bool has_bridge)
 {
 	const char *resolver = identity_label(pod->identity, LABEL_RESOLVER) ?: "";
-	bool may_send_out = acl_may_send_out(to->ctx->policies, pod->ip);
-	bool is_custom = strcmp(resolver, RESOLVER_CUSTOM) == 0;
+	bool docker_knows_more = has_bridge || *resolver || pod->identity->incomplete;
 
-	if (pod->identity->incomplete)
-		add_line(to, key, "ask", may_send_out ? "docker" : "later");
-	else if (strcmp(resolver, RESOLVER_BRIDGE) == 0 || (is_custom && may_send_out))
+	if (!acl_may_send_out(to->ctx->policies, pod->ip)) {
+		if (has_bridge || pod->identity->incomplete)
+			add_line(to, key, "ask", has_bridge ? "docker" : "later");
+	} else if (strcmp(resolver, RESOLVER_CUSTOM) == 0) {
 		add_line(to, key, "ask", "docker");
-	else if (may_send_out)
-		add_line(to, key, "ask", "host");
+	} else {
+		/* Docker does not use the host's servers for a container to which it has given no
+		 * gateway. */
+		add_line(to, key, "ask", docker_knows_more ? "both" : "host");
+	}
+}
+
+/* Returns true if the container is on a bridge too. */
+static bool list_bridges(const struct listing *to, const char *key, const struct pod *pod)
+{
+	const struct labels *labels = &identity_unpack(pod->identity, to->arena)->labels;
+	bool has_bridge = false;
+
+	for (const struct label *label = labels->items; label < labels->items + labels->n;
+	     label++) {
+		const char *id;
+
+		if (!begins_with(label->key, LABEL_BRIDGE))
+			continue;
+		id = label->key + strlen(LABEL_BRIDGE);
+		has_bridge = true;
+		add_line(to, key, "bridge", id);
+		if (*label->value)
+			add_line(to, key, arena_printf(to->arena, "+%s", id), label->value);
+	}
+	return has_bridge;
 }
 
 static void list_client(const struct listing *to, const struct pod *pod)
@@ -219,7 +244,7 @@ static void list_client(const struct listing *to, const struct pod *pod)
 	for (size_t i = 0; i < labels->n; i++)
 		if (begins_with(labels->items[i].key, LABEL_MEMBER))
 			add_line(to, key, "network", labels->items[i].key + strlen(LABEL_MEMBER));
-	list_upstreams(to, key, pod);
+	list_upstreams(to, key, pod, list_bridges(to, key, pod));
 }
 
 static void list_family(const struct policy_ctx *ctx, const struct name_sink *sink,

@@ -426,8 +426,9 @@ bool rtnl_is_host_veth(const char *name);
 enum transport rtnl_transport_of(const struct rtnl_link *link);
 
 /* Each of these appends one message to the batch. `type` is RTM_NEW... or RTM_DEL... */
-void rtnl_put_address(struct netlink_batch *batch, uint16_t type,
-		      const struct rtnl_address *address, netlink_name name, const void *object);
+struct nlmsghdr *rtnl_put_address(struct netlink_batch *batch, uint16_t type,
+				  const struct rtnl_address *address, netlink_name name,
+				  const void *object);
 void rtnl_put_route(struct netlink_batch *batch, uint16_t type, uint16_t flags,
 		    const struct rtnl_route *route, netlink_name name, const void *object);
 void rtnl_put_neigh(struct netlink_batch *batch, uint16_t type, const struct rtnl_neigh *neigh,

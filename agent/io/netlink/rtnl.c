@@ -303,8 +303,9 @@ bool rtnl_read_address(const struct nlmsghdr *message, struct rtnl_address *ret)
 	return true;
 }
 
-void rtnl_put_address(struct netlink_batch *batch, uint16_t type,
-		      const struct rtnl_address *address, netlink_name name, const void *object)
+struct nlmsghdr *rtnl_put_address(struct netlink_batch *batch, uint16_t type,
+				  const struct rtnl_address *address, netlink_name name,
+				  const void *object)
 {
 	uint16_t flags = type == RTM_NEWADDR ? NLM_F_CREATE | NLM_F_REPLACE : 0;
 	struct nlmsghdr *message =
@@ -323,6 +324,7 @@ void rtnl_put_address(struct netlink_batch *batch, uint16_t type,
 	 * prefix route too, because we add all routes ourselves. */
 	if (address->ip.len == 16)
 		mnl_attr_put_u32(message, IFA_FLAGS, IFA_F_NODAD | IFA_F_NOPREFIXROUTE);
+	return message;
 }
 
 static void append_address(void *arg, const struct nlmsghdr *message)

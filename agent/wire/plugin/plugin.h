@@ -6,6 +6,7 @@
  * agent validates the values as it does for any CNI request, so this code rejects only what CNI
  * cannot express.
  */
+#include "core/api/types.h"
 #include "proto/local.pb-c.h"
 #include "weft/containers.h"
 #include "wire/util/json.h"
@@ -15,7 +16,8 @@
 /* One interface of a container. Each string points into the decoded JSON, or is NULL. */
 struct plugin_pod {
 	const char *id, *ifname, *netns, *name;
-	cJSON *config; /* the CNI configuration being built; plugin_pod_done() frees it */
+	uint64_t holder; /* from plugin_holder(), or 0 if it is not known who the container is */
+	cJSON *config;   /* the CNI configuration being built; plugin_pod_done() frees it */
 	cJSON *runtime, *ports, *labels; /* these point into `config` */
 };
 
@@ -34,10 +36,13 @@ int plugin_add_option(struct plugin_pod *pod, const cJSON *option, struct err *e
  * value as the primary one. */
 int plugin_set_network(struct plugin_pod *pod, const char *name, bool internal, uint64_t order,
 		       struct err *err);
+/* Returns the number by which the agent recognises a container that comes back for its address. */
+uint64_t plugin_holder(const char *network, const char *name);
 void plugin_add_alias(struct plugin_pod *pod, const char *alias, const char *container_id);
 void plugin_add_aliases(struct plugin_pod *pod, const cJSON *list, const char *container_id);
 int plugin_add_port(struct plugin_pod *pod, const char *protocol, const char *host_ip,
 		    int host_port, int pod_port, struct err *err);
+int plugin_refuse_ports(struct err *err); /* there are too many */
 int plugin_refuse(struct err *err, const char *option, const char *why);
 /* Builds the CNI request, which points into `pod` and the arena. Call this only once per pod,
  * because each call adds an "args" member to pod->config. */
@@ -71,11 +76,39 @@ bool docker_parse_id(const char *pod_id, struct docker_id *ret);
 bool docker_decode_id(const cJSON *call, struct docker_id *ret);
 int docker_check_network(const cJSON *call, struct err *err);
 int docker_decode_endpoint(const cJSON *call, struct plugin_pod *ret, struct err *err);
-int docker_decode_ports(const cJSON *call, struct plugin_pod *ret, struct err *err);
+bool docker_has_own_dns(const cJSON *call);
+/* Returns the list of ports that the container publishes, or NULL. */
+const cJSON *docker_find_portmap(const cJSON *call);
+/* Reads an item of that list. Any host port from ret->port to *ret_last will do, and if they are 0,
+ * any at all. docker_encode_port() narrows the item down to the port that was chosen. */
+int docker_decode_port(const cJSON *item, struct host_port *ret, uint16_t *ret_last,
+		       struct err *err);
+void docker_encode_port(const struct host_port *port, cJSON *item);
 /* Returns the name of the endpoint's container, or NULL if the network has no such endpoint. */
 const char *docker_find_name(const cJSON *network, const struct docker_id *id);
 /* Reads Docker's description of a container, as `docker inspect` shows it. Returns false if the
  * description does not list the endpoint `id` yet. */
 bool docker_decode_container(const cJSON *json, const struct docker_id *id, struct plugin_pod *ret);
 void docker_encode_endpoint(const cJSON *call, const Weft__Local__Pod *pod, cJSON *ret);
-void docker_encode_join(const struct docker_id *id, uint32_t gateway, bool has_ipv6, cJSON *ret);
+void docker_encode_join(const struct docker_id *id, cJSON *ret);
+
+/* Who provides a container's default route and publishes its ports. */
+enum docker_gateway {
+	GATEWAY_UNKNOWN, /* Docker's API has not answered */
+	GATEWAY_BRIDGE,
+	GATEWAY_WEFT,
+	GATEWAY_WEFT_BESIDE_BRIDGE, /* the container has bridges, but only internal ones */
+};
+
+/* In the following, `container` is an entry of `docker ps`, unless the comment says otherwise. */
+
+/* These two also take the output of `docker inspect`. The second needs the list of all networks,
+ * and labels the pod with each of the container's that has another driver. */
+bool docker_is_on_others(const cJSON *container, const cJSON *network);
+enum docker_gateway docker_decode_bridges(const cJSON *container, const cJSON *networks,
+					  struct plugin_pod *ret);
+const char *docker_listed_name(const cJSON *container);
+/* Whether Docker could now be asking for an address on `network` for this container. */
+bool docker_may_ask(const cJSON *container, const cJSON *network);
+/* Whether a CreateEndpoint call could be for a container of this image. */
+bool docker_fits_image(const cJSON *call, const cJSON *image);

@@ -4,6 +4,7 @@
 
 #include <errno.h>
 
+#include "base/siphash.h"
 #include "base/text.h"
 #include "weft/cni.h"
 #include "wire/k8s/fields.h"
@@ -72,6 +73,16 @@ int plugin_set_network(struct plugin_pod *pod, const char *name, bool internal, 
 	return 0;
 }
 
+uint64_t plugin_holder(const char *network, const char *name)
+{
+	struct siphash hash;
+
+	siphash_init(&hash, (uint8_t[16]){ 0 });
+	siphash_update(&hash, network, strlen(network) + 1);
+	siphash_update(&hash, name, strlen(name));
+	return siphash_final(&hash) | 1;
+}
+
 /* Adds a DNS alias for the container, in the form of a label. Docker and podman also list the
  * container's 12-digit short ID as an alias. We skip it, because containers on other hosts would
  * not look it up. */
@@ -98,11 +109,13 @@ int plugin_add_port(struct plugin_pod *pod, const char *protocol, const char *ho
 	json_add_string(port, "hostIP", host_ip);
 	json_add(port, "hostPort", cJSON_CreateNumber(host_port));
 	json_add(port, "containerPort", cJSON_CreateNumber(pod_port));
-	if (cJSON_GetArraySize(pod->ports) > POD_PORTS_MAX)
-		return err_refuse(err, E2BIG,
-				  "--publish: weft maps at most %d ports for a container",
-				  POD_PORTS_MAX);
-	return 0;
+	return cJSON_GetArraySize(pod->ports) > POD_PORTS_MAX ? plugin_refuse_ports(err) : 0;
+}
+
+int plugin_refuse_ports(struct err *err)
+{
+	return err_refuse(err, E2BIG, "--publish: weft maps at most %d ports for a container",
+			  POD_PORTS_MAX);
 }
 
 int plugin_refuse(struct err *err, const char *option, const char *why)
@@ -132,6 +145,7 @@ Weft__Local__Cni plugin_encode(const struct plugin_pod *pod, const char *command
 	cni.container_id = protobuf_borrow_string(pod->id);
 	cni.ifname = protobuf_borrow_string(pod->ifname);
 	cni.netns = protobuf_borrow_string(pod->netns);
+	cni.holder = pod->holder;
 	cni.plain = cni.plugin = true;
 	return cni;
 }

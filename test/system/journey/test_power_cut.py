@@ -42,6 +42,7 @@ def containers_of(host):
 
 def boot_alone(hosts, first):
     steps.wait_all_is_well(hosts)
+    old_address = containers_of(first)[1].address
     for host in hosts:
         host.type("sync")
     for host in hosts:
@@ -49,6 +50,7 @@ def boot_alone(hosts, first):
     first.power_on()
     print(first.run("systemd-analyze", "blame"))
     web, files = containers_of(first)
+    assert files.address == old_address, "podman says who is asking, even at boot"
     names.wait_answer(web, "files", [files.address])
     reach(web, files)
     assert first.run("systemctl", "--failed", "--no-legend") == ""

@@ -5,12 +5,14 @@ policies, and each program restarted or killed."""
 import ipaddress
 import json
 import signal
+import socket
 import subprocess
 
 import pytest
 
 from wefttest import names, traffic, wait_until
-from wefttest.runtimes import plugins, releases
+from wefttest.layout import OUTSIDE
+from wefttest.runtimes import judge, plugins, releases
 from wefttest.runtimes.consistency import RuntimePod, assert_consistent
 from wefttest.runtimes.engine import AGENT_IS_AWAY
 from wefttest.runtimes.plugins import (
@@ -170,7 +172,6 @@ def test_dockers_handling_of_links_does_not_look_like_damage(cluster):
     pytest.param(f"{CREATE} --ipam-driver null -o mtu=9", "support mtu", id="mtu"),
     pytest.param(f"{RUN} name=weft,driver-opt=a=b {SERVER}", "support a", id="driver-opt"),
     pytest.param(f"{RUN} name=weft,driver-opt=label.weft/network=x {SERVER}", "itself", id="label"),
-    pytest.param(f"{RUN} weft -p 80 {SERVER}", "-p 8080:80", id="random_port"),
     pytest.param(f"{RUN} weft -p 53:80 {SERVER}", "53/tcp", id="port_of_the_host"),
     pytest.param(f"{RUN} weft -p 8080:80 {SERVER}", "by web", id="port_of_a_container")])
 def test_refusal_names_the_reason(cluster, command, reason):
@@ -207,24 +208,98 @@ def test_names_of_a_bridge_resolve_before_with_and_after_weft(cluster, web):
     assert fetch(both, web.address) == web.host_name
     assert look_up(both, "neighbour") == look_up(both, "neighbour", tcp=True) == [neighbour.address]
     restart_dockerd(n2)
+    # Removing that address costs a query that is under way, and ours are not repeated.
+    wait_until(lambda: "/32" not in both.run("ip", "-4", "addr"), 20, "the restore to end")
     wait_found(both, "neighbour", neighbour.address)
+    shell(n2, "docker network connect shop both; docker network disconnect shop both")
     shell(n2, "docker network disconnect weft both")
     assert [look_up(both, "neighbour"), look_up(both, "web")] == [[neighbour.address], "NXDOMAIN"]
     shell(n2, "docker rm -f neighbour both")
 
 
-def test_ports_follow_the_default_route_between_two_networks(cluster, web):
+def test_weft_takes_over_the_ports_and_the_default_route_from_a_bridge(cluster, web):
     n1, n2 = cluster.nodes
     shell(n1, f"docker run -d --name two -p 8081:80 {SERVER}; docker network connect weft two")
     two = inspect(n1, "two")
     assert fetch(n2, two.address) == two.host_name
     assert_published(cluster, n1, 8081, two.host_name)
-    for verb in ("disconnect", "connect"):
-        shell(n1, f"docker network {verb} bridge two")
-        assert_published(cluster, n1, 8081, two.host_name)
+    assert two.address not in two.run("ip", "route", "get", OUTSIDE)
+    shell(n1, "docker network disconnect bridge two")
+    wait_until(lambda: fetch(cluster.outside, n1.address, 8081), 20, "Weft to publish the port")
+    assert_published(cluster, n1, 8081, two.host_name)
+    assert two.address in two.run("ip", "route", "get", OUTSIDE)
     shell(n1, "docker network disconnect weft two")
     assert_consistent(n1, [web])
     shell(n1, "docker rm -f two")
+
+
+@pytest.mark.parametrize("bridge", ["aaa", "zzz"])
+@pytest.mark.parametrize("internal", ["", "--internal"])
+def test_bridge_has_ports_and_default_route_unless_it_is_internal(cluster, web, bridge, internal):
+    n1 = cluster.nodes[0]
+    shell(n1, f"""docker network create {internal} {bridge}
+                  docker create --name two --network weft -p 8081:80 {SERVER}
+                  docker network connect {bridge} two
+                  docker start two""")
+    two = inspect(n1, "two")
+    assert_published(cluster, n1, 8081, two.host_name)
+    assert bool(shell(n1, "docker port two")) != bool(internal)
+    assert (two.address in two.run("ip", "route", "get", OUTSIDE)) == bool(internal)
+    assert look_up(two, "example.org") == [EXAMPLE]
+    shell(n1, f"docker rm -f two; docker network rm {bridge}")
+
+
+def test_container_on_several_weft_networks_starts_and_gets_each_address_back(cluster, web):
+    n1 = cluster.nodes[0]
+    show = "docker inspect -f '{{range .NetworkSettings.Networks}}{{.IPAddress}} {{end}}' two"
+    before = shell(n1, f"""docker create --stop-timeout 0 --name two --network weft {SERVER} >&2
+                           docker network connect shop two; docker start two >&2; {show}""")
+    for _ in range(3):
+        assert shell(n1, f"docker restart two >&2; {show}") == before
+    shell(n1, "docker rm -f two")
+
+
+def test_address_is_returned_only_to_its_container(cluster, web):
+    """Docker does not say who is asking. Here it is never the one that has stopped, and then it is
+    several at once, of which those of one image cannot be told apart."""
+    n1 = cluster.nodes[0]
+    shell(n1, f"""docker create --name base {SERVER}
+                  for port in 1 2; do docker commit -c "EXPOSE $port" base image$port; done""")
+    images = {"aa": "image1", "bb": "image2", "cc": "image2"}
+    for name, image in images.items():
+        shell(n1, f"docker run -d --stop-timeout 0 --name {name} --network weft {image}")
+    old = {name: inspect(n1, name).address for name in images}
+    shell(n1, "docker stop aa")
+    run(n1, "joiner", "")
+    shell(n1, "docker network connect weft joiner")
+    others = inspect(n1, "joiner"), run(n1, "new", "--network weft")
+    assert old["aa"] not in [other.address for other in others]
+    shell(n1, "docker stop bb; echo aa bb | xargs -n1 -P2 docker start")
+    assert {name: inspect(n1, name).address for name in images} == old
+    shell(n1, "docker stop bb cc; echo bb cc | xargs -n1 -P2 docker start")
+    assert inspect(n1, "bb").address != old["cc"] and inspect(n1, "cc").address != old["bb"]
+    shell(n1, "docker rm -f base aa bb cc joiner new")
+
+
+def test_returned_container_keeps_new_connections_and_loses_old_ports(cluster, web):
+    """The agent purges a freed address from conntrack a second later."""
+    def is_tracked(port):
+        return f"dport={port} " in n1.run("cat", "/proc/net/nf_conntrack")
+    n1 = cluster.nodes[0]
+    n1.sysctl("net/netfilter/nf_conntrack_udp_timeout", 3600)
+    old = run(n1, "back", "--network weft -p 8083:81/udp")
+    with traffic.listen(old, False, "udp", 81) as server:
+        assert judge.echoes(cluster.outside, n1.address, 8083, server, "udp")
+    shell(n1, f"docker rm -f back; docker run -d --name back --network weft -p 8084:80 {SERVER}")
+    with traffic.new_socket(cluster.outside, False, socket.SOCK_STREAM) as client:
+        client.settimeout(60)
+        client.connect((n1.address, 8084))
+        assert inspect(n1, "back").address == old.address
+        wait_until(lambda: not is_tracked(8083), 20, "the purge")
+        assert is_tracked(8084)
+        client.send(b"GET /hostname HTTP/1.0\r\n\r\n")
+        assert b"200 OK" in client.recv(100)
+    shell(n1, "docker rm -f back")
 
 
 def test_name_has_the_addresses_of_all_its_containers(cluster, web, twin):

@@ -8,8 +8,8 @@ import json
 import pytest
 
 from wefttest import wait_until
-from wefttest.layout import RANGE, TOOLS
-from wefttest.runtimes import engine, plugins, releases
+from wefttest.layout import RANGE
+from wefttest.runtimes import engine, judge, plugins, releases
 from wefttest.runtimes.consistency import RuntimePod, assert_consistent
 from wefttest.runtimes.plugins import (
     SERVER,
@@ -25,22 +25,6 @@ pytestmark = [pytest.mark.slow, pytest.mark.story]
 
 MAC = "02:11:22:33:44:55"
 ASK_WEB = "podman run --rm --network weft:label.app=friend busybox wget -qO- http://web/hostname"
-# crun refuses hybrid control groups. The default limits need CAP_SYS_RESOURCE.
-SETUP = f"""
-rm -rf /etc/containers; mkdir /etc/containers; cd /etc/containers
-echo '{{"default": [{{"type": "insecureAcceptAnything"}}]}}' >policy.json
-cat >containers.conf <<END
-containers.default_ulimits = ["nofile=1024:1024", "nproc=1024:1024"]
-[engine]
-runtime = "{TOOLS}/runc"
-conmon_path = ["{TOOLS}/conmon"]
-helper_binaries_dir = ["{TOOLS}"]
-cgroup_manager = "cgroupfs"
-events_logger = "none"
-END
-echo 'storage = {{driver = "vfs", runroot = "/run/c", graphroot = "/var/lib/c"}}' >storage.conf
-podman load -i {plugins.IMAGE}
-"""
 
 
 def inspect(node, name, ports=()):
@@ -62,7 +46,7 @@ def run(node, name, options):
 def cluster():
     with plugins.PluginCluster("trixie", ["--families", "v4,v6"]) as made:
         for node in made.nodes:
-            shell(node, SETUP)
+            shell(node, plugins.PODMAN_SETUP)
             type_guide(node, "podman network create")
             shell(node, "podman network create -d weft weft")
         yield made
@@ -114,6 +98,16 @@ def test_address_mac_and_ports_survive_a_reload_and_a_second_network(cluster, we
     shell(n1, "podman rm -f -t 0 fixed")
     wait_resolves(cluster.nodes, "fixed.weft", [])
     assert_consistent(n1, [web])
+
+
+def test_container_keeps_its_address_and_sees_a_subnet(cluster, web):
+    before = run(web.node, "again", "--network weft --stop-timeout 0")
+    shell(web.node, "podman restart again; podman rm -f again")
+    after = run(web.node, "again", "--network weft --stop-timeout 0")
+    assert after.address == before.address
+    assert f"{after.address}/12" in after.run("ip", "addr")
+    assert RANGE in judge.local_networks(after)
+    shell(web.node, "podman rm -f again")
 
 
 def test_container_on_two_networks_publishes_its_port(cluster, web):

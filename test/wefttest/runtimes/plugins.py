@@ -40,6 +40,22 @@ echo 'nameserver 127.0.0.1' >/etc/resolv.conf
 mkdir -p /etc/weft /usr/libexec/netavark /run/home
 cp {TOOLS}/weft-netavark /usr/libexec/netavark/weft
 """
+# crun refuses hybrid control groups. The default limits need CAP_SYS_RESOURCE.
+PODMAN_SETUP = f"""
+rm -rf /etc/containers; mkdir /etc/containers; cd /etc/containers
+echo '{{"default": [{{"type": "insecureAcceptAnything"}}]}}' >policy.json
+cat >containers.conf <<END
+containers.default_ulimits = ["nofile=1024:1024", "nproc=1024:1024"]
+[engine]
+runtime = "{TOOLS}/runc"
+conmon_path = ["{TOOLS}/conmon"]
+helper_binaries_dir = ["{TOOLS}"]
+cgroup_manager = "cgroupfs"
+events_logger = "none"
+END
+echo 'storage = {{driver = "vfs", runroot = "/run/c", graphroot = "/var/lib/c"}}' >storage.conf
+podman load -i {IMAGE}
+"""
 
 
 class PluginCluster(engine.EngineCluster):
@@ -64,6 +80,7 @@ class PluginCluster(engine.EngineCluster):
             node.agent.restart()
             Server(node, "weft-dns")  # in the engine, which has the host's resolv.conf
             Server(node, "dnsmasq", "-k", "-R", "-C", "/dev/null", "--local=/#/",
+                   "--bind-interfaces", "--listen-address=127.0.0.1",
                    f"--host-record=example.org,{EXAMPLE}")
         self.wait_connected()
 

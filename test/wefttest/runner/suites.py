@@ -35,7 +35,7 @@ SLOW_NEEDS = {
     "firewall": [("ufw firewalld",)],
     "image": [("push registry",)],
     "install": [("deb boot tarball",)],
-    "journey": [("compose",)],
+    "journey": [("compose tarball",), ("podman", "test/tools/build-runtimes")],
     "kube": [KUBERNETES, ("compose",)],
     "leader": [("etcd",)],
     "lint": [("metrics",)],
@@ -44,7 +44,7 @@ SLOW_NEEDS = {
     "page": [("page",)],
     "release": [KUBERNETES, ("cross tarball rpm push registry ccache",)],
     "route": [("wireguard",)],
-    "runtimes": [("podman", "test/tools/build-runtimes")],
+    "runtimes": [("podman", "test/tools/build-runtimes"), ("compose",)],
     "status": [("etcd metrics",)],
 }
 # The kinds of the mark `search`, and what they need beyond that.

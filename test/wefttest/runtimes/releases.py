@@ -12,9 +12,11 @@ from wefttest import Skip
 from wefttest.runtimes import parts
 
 PACKAGES = {"bookworm": "docker.io,dnsmasq-base",
-            "trixie": "docker.io,docker-cli,docker-compose,podman,netavark,dnsmasq-base,nebula",
+            "trixie": "docker.io,docker-cli,docker-compose,podman,netavark,aardvark-dns,"
+                      "dnsmasq-base,nebula",
             "forky": "docker.io,docker-cli,dnsmasq-base"}
-PROGRAMS = ("docker*", "containerd*", "runc", "podman", "conmon", "netavark", "dnsmasq", "nebula*")
+PROGRAMS = ("docker*", "containerd*", "runc", "podman", "conmon", "netavark", "aardvark-dns",
+            "dnsmasq", "nebula*")
 HOMES = ("usr/*bin", "usr/lib/podman", "usr/libexec/docker/cli-plugins")
 
 

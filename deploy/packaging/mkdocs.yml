@@ -26,6 +26,8 @@ nav:
   - install/migrate.md
 - Connect:
   - Docker and podman: guides/containers.md
+  - guides/existing-application.md
+  - guides/reverse-proxy.md
   - guides/runtimes.md
   - Nodes behind NAT: guides/homes.md
   - guides/clients.md

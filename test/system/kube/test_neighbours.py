@@ -22,7 +22,6 @@ from wefttest.runtimes import parts
 
 pytestmark = [pytest.mark.search("variants"), pytest.mark.time_limit(900)]
 
-TRAEFIK = "3.7.1"
 CONFLIST = f"{CONFLISTS}/10-weft.conflist"
 SECOND_NETWORKS = {"weft": {"type": "weft", "defaultRoute": False},
                    "bridge": {"type": "bridge", "bridge": "storage", "isGateway": True,
@@ -163,7 +162,7 @@ class TestIngress:
 
     @pytest.fixture(scope="class", autouse=True)
     def address(self, kube, app):
-        program = os.path.join(conda.programs("traefik", TRAEFIK), "traefik")
+        program = os.path.join(conda.programs("traefik", conda.TRAEFIK), "traefik")
         # It needs the loader but no library, and then ldd does not name the loader.
         loader = {path: path for path in libraries.needed_by(["/bin/true"])}
         load_image(kube, "weft.test/traefik:1", {"/traefik": program, **loader})

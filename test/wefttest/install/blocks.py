@@ -16,12 +16,20 @@ from wefttest import SOURCE
 
 INSTALL, UNINSTALL = "docs/install/linux.md", "docs/operate/uninstall.md"
 ENCRYPTION = "docs/guides/encryption.md"
+FENCED = r"(?ms)^```(\w*)\n(.*?)^```$"
 
 
 def blocks_of(page):
     with open(os.path.join(SOURCE, page), encoding="utf-8") as f:
-        return [text for language, text in re.findall(r"(?ms)^```(\w*)\n(.*?)^```$", f.read())
-                if not language]
+        return [text for language, text in re.findall(FENCED, f.read()) if not language]
+
+
+def file_of(page, words):
+    """The one block with a language, such as ```yaml, whose text begins so."""
+    with open(os.path.join(SOURCE, page), encoding="utf-8") as f:
+        found, = [text for language, text in re.findall(FENCED, f.read())
+                  if language and text.startswith(words)]
+    return found
 
 
 class Manual:

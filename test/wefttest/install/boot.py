@@ -109,7 +109,7 @@ class NspawnHost(Place):
     """Made switched off. It begins with the disk of `like`, which is never switched on again."""
 
     directory = "/root"  # where a person types
-    nspawn = NSPAWN
+    nspawn, init = NSPAWN, ()  # `init` is the program that takes the place of --boot
 
     def __init__(self, cable, name, like=None):
         self.name, self.cable, self.disk = name, cable, cable.disk(name)
@@ -129,7 +129,8 @@ class NspawnHost(Place):
         self.cable.plug(self.space)
         self.supervisor = self.space.popen(
             "sh", "-c", groups.JOIN, "join", " ".join(self.groups), *self.nspawn,
-            f"--machine={self.name}", stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            f"--machine={self.name}", *self.init, stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL)
         wait_until(self.has_booted, BOOT_S, f"{self.name} boots", [self.supervisor])
 
     def has_booted(self):
@@ -161,6 +162,11 @@ class NspawnHost(Place):
     def put(self, source, name):
         os.makedirs(os.path.dirname(self.path(name)), exist_ok=True)
         shutil.copy(source, self.path(name))
+
+    def write(self, name, text):
+        os.makedirs(os.path.dirname(self.path(name)), exist_ok=True)
+        with open(self.path(name), "w", encoding="utf-8") as f:
+            f.write(text)
 
     def type(self, text, check=True):
         """Types lines as a person does, until one fails."""

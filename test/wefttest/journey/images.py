@@ -1,13 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """There is no registry here, so the images of Redis and nginx are made from Debian's programs."""
 
+import os
 import re
 import shutil
 import subprocess
 
 import pytest
 
-from weftbuild import archive
+from weftbuild import archive, libraries
+from wefttest.kube import conda
 
 APPLETS = ("httpd", "nc", "seq", "sh", "tr", "wget")
 # Debian's redis-server is a link to redis-check-rdb.
@@ -23,13 +25,27 @@ def files_for(programs):
     files = dict(FOR_NGINX)
     for target, program in programs.items():
         source = files[target] = shutil.which(program) or pytest.skip(f"{program} is not installed")
-        libraries = subprocess.run(["ldd", source], text=True, capture_output=True).stdout
-        files.update({path: path for path in re.findall(r"(/\S+) \(", libraries)})
+        needed = subprocess.run(["ldd", source], text=True, capture_output=True).stdout
+        files.update({path: path for path in re.findall(r"(/\S+) \(", needed)})
     return files
 
 
 def write_image(path, name):
     archive.write_image(path, f"docker.io/library/{name}:latest", files_for(IMAGES[name]), {})
+
+
+def write_proxy(path, name):
+    """Caddy or Traefik, which start as in their makers' images."""
+    if name == "caddy":
+        program, words = name, "run --config /etc/caddy/Caddyfile --adapter caddyfile".split()
+    else:
+        program, words = os.path.join(conda.programs(name, conda.TRAEFIK), name), []
+    # Traefik needs the loader but no library, and then ldd does not name the loader.
+    loader = {path: path for path in libraries.needed_by(["/bin/true"])}
+    archive.write_image(path, f"docker.io/library/{name}:latest",
+                        files_for({f"/bin/{name}": program}) | loader, {},
+                        entrypoint=[f"/bin/{name}", *words])
+    return path
 
 
 def write_busybox(path):

@@ -13,6 +13,7 @@ from wefttest.place import Place
 REQUIREMENTS, UPGRADE = "docs/install/requirements.md", "docs/operate/upgrade.md"
 MANAGERS, TUTORIAL = "docs/operate/managers.md", "docs/tutorials/docker.md"
 WAIT_S = 120
+ADDRESS6 = "2001:db8:2::11"
 
 
 def guide(page, first_words, **blanks):
@@ -33,6 +34,22 @@ def install(host):
     host.type(guide(INSTALL, "apt install"))
     if host.unit("ufw", "LoadState") == "loaded":
         host.type(guide(REQUIREMENTS, "ufw allow").splitlines()[0])  # many read no further
+
+
+def load(host, image):
+    host.put(image, "image.tar")
+    host.type("docker load -i image.tar; rm image.tar")
+
+
+def address_of(host):
+    return host.json("ip", "-j", "-4", "addr", "show", "eth0")[0]["addr_info"][0]["local"]
+
+
+def add_ipv6(host):
+    """Gives one host ADDRESS6 until it reboots, and the router an address from which to visit."""
+    host.ip(f"addr add {ADDRESS6}/64 dev eth0 nodad")
+    host.cable.lan.sysctl("net/ipv6/conf/lan/disable_ipv6", 0)
+    host.cable.lan.ip("addr add 2001:db8:2::1/64 dev lan nodad")
 
 
 def create_cluster(hosts):

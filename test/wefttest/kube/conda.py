@@ -8,6 +8,8 @@ import subprocess
 from weftbuild import caches
 from wefttest import Skip
 
+TRAEFIK = "3.7.1"
+
 
 def programs(package, version):
     """Returns their directory, or skips the test."""

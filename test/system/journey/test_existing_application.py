@@ -1,0 +1,106 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Follows docs/guides/existing-application.md with a Compose file that, like mailcow's, has a
+subnet, a fixed address and IPv6. Its nginx looks the backend up only once."""
+
+import json
+import pathlib
+
+import pytest
+
+from wefttest import SOURCE, NotYet, wait_until
+from wefttest.install.blocks import file_of
+from wefttest.journey import images, steps
+from wefttest.runtimes.plugins import fetch
+
+pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.time_limit(900)]
+
+PAGE = "docs/guides/existing-application.md"
+FIXED = "172.30.0.200"
+NETWORK = {"enable_ipv6": True,
+           "ipam": {"config": [{"subnet": "172.30.0.0/24"}, {"subnet": "fd00:30::/64"}]}}
+NGINX = """daemon off; events {}
+           http { server { listen 80; listen [::]:80; location / { proxy_pass http://app; } } }"""
+
+
+def write_application(host, network=NETWORK, address=FIXED):
+    usual = {"restart": "always", "stop_grace_period": "0s"}
+    host.write("mail/nginx.conf", NGINX)
+    host.write("mail/compose.yaml", json.dumps({"networks": {"default": network}, "services": {
+        "app": usual | {"image": "busybox", "command": "httpd -f -h /etc", "hostname": "app",
+                        "networks": {"default": {"ipv4_address": address} if address else {}}},
+        "web": usual | {"image": "nginx", "command": "nginx -c /conf", "ports": ["8080:80"],
+                        "volumes": ["./nginx.conf:/conf"], "depends_on": ["app"]}}}))
+
+
+def apply(host, override, check=True):
+    host.type("cd mail; docker compose down")
+    host.write("mail/compose.override.yaml", override)
+    return host.type(f"cd mail; {steps.guide(PAGE, 'docker compose up')}", check=check)
+
+
+def wait_visited(host):
+    for address in (steps.address_of(host), f"[{steps.ADDRESS6}]"):
+        wait_until(lambda address=address: (page := fetch(host.cable.lan, address, 8080)) == "app"
+                   or NotYet(page), 60, f"a page from {address}")
+
+
+@pytest.fixture(scope="module")
+def home(cluster, tmp_path_factory):
+    """The application's host. Its `web` is the only one."""
+    host, image = cluster[0], tmp_path_factory.mktemp("images") / "nginx"
+    steps.on_each(cluster, lambda each: each.type("docker rm -f web"))
+    images.write_image(image, "nginx")
+    steps.load(host, image)
+    steps.add_ipv6(host)
+    write_application(host)
+    apply(host, "{}")
+    wait_visited(host)
+    return host
+
+
+def test_one_added_network_changes_nothing_else(cluster, home):
+    def seen_by_docker():
+        return home.type("docker port mail-web-1; docker exec mail-app-1 busybox hostname -i")
+    before = seen_by_docker()
+    home.write("mail/compose.override.yaml", file_of(PAGE, "services:"))
+    home.type(f"cd mail; {steps.guide(PAGE, 'docker compose up')}")
+    wait_visited(home)
+    assert seen_by_docker() == before and FIXED in before
+    check = steps.guide(PAGE, "docker network create").strip()
+    assert cluster[1].type(f"{check}/hostname").endswith("\napp\n")
+
+
+def test_weft_gets_the_ports_from_an_internal_bridge(home):
+    services = file_of(PAGE, "services:").partition("\nnetworks:")[0]
+    apply(home, services + "\n" + file_of(PAGE, "networks:\n  default: {internal"))
+    wait_visited(home)
+    assert "8080:80/tcp" in home.type("weftctl names")
+    assert FIXED in home.type("docker exec mail-app-1 busybox hostname -i")
+
+
+@pytest.mark.parametrize("network, address", [
+    ({"enable_ipv6": True}, None), ({"ipam": {"config": [{"subnet": "172.30.0.0/24"}]}}, None),
+    ({}, FIXED)], ids=["enable_ipv6", "subnet", "ipv4_address"])
+def test_guide_quotes_dockers_refusal(home, network, address):
+    write_application(home, network, address)
+    said = apply(home, file_of(PAGE, "networks:\n  default: {driver"), check=False).stderr
+    quoted = [line.split("`")[1] for line in pathlib.Path(SOURCE, PAGE).read_text().splitlines()
+              if line.startswith("| `") and line.count("|") == 4]
+    assert any(message in said for message in quoted), said
+
+
+def test_on_weft_alone_nginx_survives_a_restart_and_a_recreation(home):
+    write_application(home, {}, None)
+    apply(home, file_of(PAGE, "networks:\n  default: {driver"))
+    wait_visited(home)
+    for words in ("restart app", "up -d --force-recreate --no-deps app"):
+        home.type(f"cd mail; docker compose {words}")
+        wait_visited(home)
+
+
+def test_undo(home):
+    home.type("cd mail; docker compose down; rm compose.override.yaml")
+    write_application(home)
+    home.type("cd mail; docker compose up -d")
+    wait_visited(home)
+    assert "mail" not in home.type("weftctl names")

@@ -56,7 +56,8 @@ def package():
 @pytest.fixture(scope="module")
 def hosts(request, package):
     """Running machines with weft.deb in root's directory, one of each of SETUPS. They share a LAN,
-    except for those to which the module's PUBLIC gives an address."""
+    except for those to which the module's PUBLIC gives an address. The module's
+    `prepare`, if it has one, changes each machine before Weft arrives."""
     public = getattr(request.module, "PUBLIC", {})
     root = debian.root(package)
     with Lan() as lan:
@@ -70,6 +71,7 @@ def hosts(request, package):
             address = public.get(host.name, f"{LAN}.{11 + made.index(host)}")
             host.set_up(address, SETUPS[host.name], image)
             host.put(package, "weft.deb")
+            getattr(request.module, "prepare", bool)(host)
         steps.on_each(made, set_up)
         yield made
 

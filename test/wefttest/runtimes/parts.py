@@ -19,7 +19,8 @@ MODULES = {"cnitool": ("github.com/containernetworking/cni", "v1.3.0"),
            "ocicni": ("github.com/cri-o/ocicni", "v0.5.1"),
            "multus": ("gopkg.in/k8snetworkplumbingwg/multus-cni.v4", "v4.2.2"),
            "nerdctl": ("github.com/containerd/nerdctl/v2", "v2.4.2"),
-           "containerd": ("github.com/containerd/containerd/v2", "v2.4.2")}
+           "containerd": ("github.com/containerd/containerd/v2", "v2.4.2"),
+           "moby": ("github.com/moby/moby/v2", "v2.0.0-beta.24")}  # Docker 29.8
 
 
 def root():

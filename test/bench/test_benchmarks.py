@@ -19,6 +19,7 @@ pytestmark = [pytest.mark.search("bench"), pytest.mark.time_limit(1200)]
     "cni --pods=10 --rounds=1 --present=100",
     "dataplane --runs=1 --ms=10 --load=round_trips --rival=flannel --rival=swarm --rival=nebula "
     "--rival=tailscale",
+    "docker --rounds=1 --stopped=1",
     "flows --agents=3 --edges=500",
     "kube --pods=6 --rounds=1",
     "moves storm --minutes=1",

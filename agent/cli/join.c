@@ -41,23 +41,37 @@ static const char *const refusals[] = {
 
 /* ---- starting the weftd service */
 
-/* Starts or restarts weftd if necessary. Returns false if it cannot, for lack of systemd. */
-static bool start_service(struct call *call, struct enrolment *e)
+static void run_or_die(struct call *call, const char *const *argv, const char *where_to_look)
 {
-	static const char *const argv[] = { "systemctl", "restart", "weftd", NULL };
-	const Weft__Local__Status *status = client_poll_status(call, 0, CLIENT_SHOW_MS).status;
 	int code;
 	pid_t pid;
 
-	if (status && status->state != AGENT_IS_LEFT && !e->is_written)
-		return true;
-	if (access("/run/systemd/system", F_OK) < 0)
-		return false;
 	if (posix_spawnp(&pid, argv[0], NULL, NULL, (char *const *)argv, environ) != 0 ||
 	    waitpid(pid, &code, 0) < 0 || code != 0)
 		die(call, EXIT_FAILED,
-		    "weftd failed to start: fix what 'systemctl status weftd' shows, and run "
-		    "this command again");
+		    "weftd failed to start: fix what %s shows, and run this command again",
+		    where_to_look);
+}
+
+/* Starts or restarts weftd if necessary. Returns false if we do not know the init system. OpenRC
+ * would start an agent without a cluster again and again, so its service is enabled only now. */
+static bool start_service(struct call *call, struct enrolment *e)
+{
+	static const char *const systemd[] = { "systemctl", "restart", "weftd", NULL };
+	static const char *const enable[] = { "rc-update", "-q", "add", "weftd", "default", NULL };
+	static const char *const openrc[] = { "rc-service", "-q", "weftd", "restart", NULL };
+	const Weft__Local__Status *status = client_poll_status(call, 0, CLIENT_SHOW_MS).status;
+
+	if (status && status->state != AGENT_IS_LEFT && !e->is_written)
+		return true;
+	if (access("/run/systemd/system", F_OK) == 0) {
+		run_or_die(call, systemd, "'systemctl status weftd'");
+	} else if (access("/run/openrc", F_OK) == 0 && access("/etc/init.d/weftd", F_OK) == 0) {
+		run_or_die(call, enable, "the line above");
+		run_or_die(call, openrc, "syslog");
+	} else {
+		return false;
+	}
 	doctor_create_networks();
 	return true;
 }

@@ -17,6 +17,7 @@ foreach unit : units + (has_fast ? ['weft-fast.service'] : [])
 		install_dir: prefix / 'lib/systemd/system')
 endforeach
 install_data('systemd/weft-docker.socket', install_dir: prefix / 'lib/systemd/system')
+install_data('openrc', install_dir: get_option('datadir') / 'weft')
 install_data('weft-host', install_dir: get_option('libexecdir'))
 install_data('systemd/sysusers.conf', rename: 'weft.conf', install_dir: prefix / 'lib/sysusers.d')
 meson.add_install_script('systemd/install-conf', files('systemd/weftd.conf'))

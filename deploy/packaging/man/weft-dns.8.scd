@@ -23,7 +23,7 @@ that port. Port 53 therefore remains free for another DNS server.
 The names are read from _TABLE_, by default _/run/weft/names/table_, which weftd
 writes if *WEFT_NAMES* is on. Names continue to resolve while weftd is stopped.
 
-Under systemd, weft-dns starts together with weftd.service. With another init
+Under systemd and OpenRC, weft-dns starts together with weftd. With another init
 system, start it as root; it then switches to the user nobody.
 
 # SEE ALSO

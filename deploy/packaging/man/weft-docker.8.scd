@@ -20,8 +20,9 @@ docker network create -d weft --ipam-driver null NAME
 ```
 
 The driver listens on _/run/docker/plugins/weft.sock_, and systemd starts it
-when Docker first connects. With another init system, start it as root before
-dockerd. Containers that are already running keep working if the driver stops.
+when Docker first connects. OpenRC starts it together with weftd. With another
+init system, start it as root before dockerd. Containers that are already
+running keep working if the driver stops.
 
 It reads container names and aliases from the Docker API at _SOCKET_, by default
 _/run/docker.sock_. To use a different socket, change the command line with

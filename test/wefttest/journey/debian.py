@@ -23,8 +23,10 @@ AVAILABLE = ("dhcpcd-base", "dnsmasq", "systemd-resolved", "ufw", "wireguard-too
 # mmdebstrap runs this last. $1 is the new root, and $WANTED a list of dependencies.
 MAKE_SOURCE = """
 mkdir -p "$1/srv/debian/partial"
-APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get satisfy --yes --download-only \
-	-o Dir::Cache::archives="$1/srv/debian" "$WANTED"
+export APT_CONFIG=$MMDEBSTRAP_APT_CONFIG
+apt-get satisfy --yes --download-only -o Dir::Cache::archives="$1/srv/debian" "$WANTED"
+apt-get install --yes --download-only -o Dir::Cache::archives="$1/srv/debian" \
+	--allow-remove-essential openrc sysvinit-core systemd-sysv-
 (cd "$1/srv/debian" && dpkg-scanpackages . >Packages)
 echo 'deb [trusted=yes] file:/srv/debian ./' >"$1/etc/apt/sources.list"
 echo 'APT::Get::Assume-Yes "true";' >"$1/etc/apt/apt.conf.d/99yes"

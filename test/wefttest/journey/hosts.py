@@ -12,7 +12,7 @@ import pathlib
 import struct
 import subprocess
 
-from wefttest import wait_until
+from wefttest import NotYet, wait_until
 from wefttest.cluster import PROGRAM_SOURCES
 from wefttest.install import boot
 from wefttest.kube import groups
@@ -82,6 +82,13 @@ UFW = """
 apt install ufw
 ufw --force enable
 """
+# The scripts must leave alone what is this host's: hardware, the kernel's mounts, and limits.
+OPENRC = r"""
+apt install --allow-remove-essential openrc sysvinit-core systemd-sysv-
+cd /etc/init.d
+sed -i '/^### END INIT INFO/a exit 0' udev kmod procps hwclock.sh brightness check* *mount*
+sed -i 's/^\t*ulimit .*/:/; s,^\t*cgroupfs_mount$,umount /sys,' docker  # it hides nspawn's /sys
+"""
 # If this host has bound its controllers to cgroup v1, the machines' cgroup v2 has none.
 ADAPT_PODMAN = """
 grep -qw pids /sys/fs/cgroup/cgroup.controllers ||
@@ -132,7 +139,7 @@ class DebianHost(boot.NspawnHost):
 
     def __init__(self, lan, name, root):
         super().__init__(lan, name)
-        self.root = root
+        self.root, self.has_openrc = root, False
         self.image = os.path.join(self.disk, "ext4")
         subprocess.run(["mkfs.ext4", "-q", self.image, "2G"], check=True)
 
@@ -151,10 +158,34 @@ class DebianHost(boot.NspawnHost):
             self.put(image, "busybox.tar")
             self.type("docker load -i busybox.tar; podman load -i busybox.tar")
 
+    def change_to_openrc(self):
+        self.type(OPENRC)
+        self.power_off()
+        self.has_openrc = True
+        self.nspawn = [word for word in self.nspawn if word != "--boot"]
+        self.init = ["/sbin/init"]
+        self.power_on()
+
+    def has_booted(self):
+        if not self.has_openrc:
+            return super().has_booted()
+        said = self.run("sh", "-c", "docker ps >/dev/null && rc-status -r; pgrep -x openrc",
+                        check=False).stdout
+        return said.split() == ["default"] or NotYet(said)
+
+    def power_off(self):
+        if not self.has_openrc:
+            return super().power_off()
+        self.run("poweroff")
+        self.supervisor.wait(boot.BOOT_S)
+        return self.unplug()
+
     def type(self, text, check=True):
         """Runs lines in root's shell until one fails. The machine's systemd starts that shell, so
         it has the machine's limits and control groups, as after a login."""
         print(f"{self.name}# {text.strip()}")
+        if self.has_openrc:
+            return super().type(text, check)
         return self.run("systemd-run", "--quiet", "--pipe", "--wait", "--collect", "--uid=root",
                         "--working-directory=/root", "--expand-environment=no",
                         "--property=KillMode=process", "bash", "-e", "-o", "pipefail", "-c", text,

@@ -9,6 +9,7 @@ import signal
 
 import pytest
 
+from wefttest import wait_until
 from wefttest.runtimes import engine, parts
 from wefttest.runtimes.consistency import RuntimePod, assert_consistent
 from wefttest.runtimes.engine import assert_fails
@@ -87,6 +88,8 @@ def test_gc_beside_another_default_network_removes_only_a_pod_without_a_link(nod
     path = f"{engine.CONF_DIR}/00-other.conflist"
     engine.write(node, path, json.dumps(OTHER_NETWORK))
     node.pod("ended").attach().ip("link del eth0")
+    wait_until(lambda: "no interface" in [p["state"] for p in node.agent.status("pods")["pods"]],
+               20, "the agent to miss the link")
     # From here on libcni's cache is gone, as after a crash. With it, libcni would send DELs.
     node.run("rm", "-r", "/var/lib/cni/results")
     ocicni(node, "gc", *pods)

@@ -35,10 +35,10 @@
 enum { NOTE_SIZE = 256 };
 
 enum note_kind {
-	NOTE_SANDBOX, /* the path of the container's network namespace */
-	NOTE_OWN_DNS, /* exists if the container has DNS servers other than the host's */
-	NOTE_PORTS,   /* a regular file with the ports to publish; their keeper holds its lock */
-	NOTE_KEEPER,  /* the process group of that keeper */
+	NOTE_SANDBOX,   /* the path of the container's network namespace */
+	NOTE_OWN_DNS,   /* exists if the container has DNS servers other than the host's */
+	NOTE_PORTS,     /* a regular file with the ports to publish; locked while they are open */
+	NOTE_PORTS_PID, /* the process group that holds them open */
 	NOTE_KINDS,
 };
 

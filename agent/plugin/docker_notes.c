@@ -16,7 +16,7 @@ static const char *const suffixes[NOTE_KINDS] = {
 	[NOTE_SANDBOX] = "",
 	[NOTE_OWN_DNS] = ".dns",
 	[NOTE_PORTS] = ".ports",
-	[NOTE_KEEPER] = ".keeper",
+	[NOTE_PORTS_PID] = ".pid",
 };
 
 const char *docker_notes_path(const struct docker_id *id, enum note_kind kind,

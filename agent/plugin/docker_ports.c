@@ -7,8 +7,8 @@
  * visitor to an IPv4 address either, so we run Docker's own docker-proxy for those, as a bridge
  * does. It connects to an address that marks its connections as a visitor's (weft/containers.h).
  *
- * A keeper is the process that holds an endpoint's sockets and starts its proxies. It outlives the
- * driver, and ends with the endpoint's veth.
+ * Each endpoint with ports has a process that holds its sockets and starts its proxies. It outlives
+ * the driver, and ends with the endpoint's veth.
  */
 #include "plugin/docker.h"
 
@@ -135,7 +135,7 @@ static int open_ports(const Weft__Local__Status *status, cJSON *portmap, struct 
 	return 0;
 }
 
-/* ---- the keeper */
+/* ---- the process that holds the ports */
 
 static _Noreturn void exec_proxy(const struct host_port *port, const char *door, int report_fd)
 {
@@ -190,9 +190,9 @@ static void wait_for_removal(const char *host_if)
 			(void)netlink_receive(&events);
 }
 
-/* The keeper and its proxies share `lock`, which is therefore free once all of them have ended. */
-static _Noreturn void keep(const struct bindings *bindings, const Weft__Local__Pod *pod,
-			   const char *door, int lock, struct log *log)
+/* This process and its proxies share `lock`, which is therefore free once all have ended. */
+static _Noreturn void hold_ports(const struct bindings *bindings, const Weft__Local__Pod *pod,
+				 const char *door, int lock, struct log *log)
 {
 	int above = fcntl(lock, F_DUPFD, LOCK_FD_MIN);
 
@@ -210,18 +210,19 @@ static _Noreturn void keep(const struct bindings *bindings, const Weft__Local__P
 	_exit(EXIT_SUCCESS);
 }
 
-static void start_keeper(const struct docker_endpoint *endpoint, const struct bindings *bindings,
-			 const char *door, int lock, struct log *log)
+static void start_port_process(const struct docker_endpoint *endpoint,
+			       const struct bindings *bindings, const char *door, int lock,
+			       struct log *log)
 {
 	char pid_text[NOTE_SIZE];
 	pid_t pid = fork();
 
 	if (pid == 0)
-		keep(bindings, endpoint->pod, door, lock, log);
+		hold_ports(bindings, endpoint->pod, door, lock, log);
 	setpgid(pid, pid);
 	snprintf(pid_text, sizeof(pid_text), "%d", pid);
-	docker_notes_remove(&endpoint->id, NOTE_KEEPER);
-	docker_notes_write(&endpoint->id, NOTE_KEEPER, pid_text);
+	docker_notes_remove(&endpoint->id, NOTE_PORTS_PID);
+	docker_notes_write(&endpoint->id, NOTE_PORTS_PID, pid_text);
 }
 
 static int open_note(const struct docker_id *id, int flags)
@@ -236,7 +237,7 @@ void docker_ports_release(const struct docker_id *id)
 	char pid[NOTE_SIZE];
 
 	if (note >= 0 && flock(note, LOCK_EX | LOCK_NB) < 0 &&
-	    docker_notes_read(id, NOTE_KEEPER, pid) && atoi(pid) > 1 &&
+	    docker_notes_read(id, NOTE_PORTS_PID, pid) && atoi(pid) > 1 &&
 	    killpg(atoi(pid), SIGKILL) == 0)
 		(void)flock(note, LOCK_EX);
 	close(note);
@@ -308,7 +309,7 @@ static int publish(struct client *client, const struct docker_endpoint *endpoint
 		write_portmap(note, portmap);
 	/* A bridge that has yet to open these ports would fail if we held them. */
 	if (result == 0 && endpoint->sandbox.gateway != GATEWAY_UNKNOWN)
-		start_keeper(endpoint, &bindings, door, note, log);
+		start_port_process(endpoint, &bindings, door, note, log);
 	for (size_t i = 0; i < bindings.n; i++)
 		close(bindings.items[i].fd);
 	return result;

@@ -29,6 +29,9 @@ struct seed_name {
 	 * worker thread is resolving the name. */
 	struct peer_name given;
 	bool missing; /* the name does not resolve, which is logged only once */
+	/* The result of the last lookup that succeeded, which we keep while DNS is down. */
+	size_t n_found;
+	struct ip found[NAMES_ADDRESSES_MAX];
 };
 
 struct agent_seeds {
@@ -53,21 +56,37 @@ static struct endpoint endpoint_of(const struct agent *agent, struct ip ip, uint
 	return endpoint_at(ip, port ? port : agent->config.port);
 }
 
-/* Adds an address to agent->peers. Returns false if it was skipped or is already listed. */
-static bool add_address(struct agent *agent, const struct endpoint *peer)
+static void add_address(struct agent *agent, struct ip ip, uint16_t port)
 {
+	struct endpoint peer = endpoint_of(agent, ip, port);
 	struct endpoint outer = endpoint_of(agent, agent->options->advertise, 0);
 
 	/* Skip our own public address. Many NATs lack hairpinning, so it would never answer. */
-	if (endpoint_eq(peer, &outer))
-		return false;
+	if (endpoint_eq(&peer, &outer))
+		return;
 	for (size_t i = 0; i < agent->n_peers; i++)
-		if (endpoint_eq(&agent->peers[i], peer))
-			return false;
-	if (agent->n_peers == AGENT_PEERS_MAX)
-		return false;
-	agent->peers[agent->n_peers++] = *peer;
-	return true;
+		if (endpoint_eq(&agent->peers[i], &peer))
+			return;
+	if (agent->n_peers < AGENT_PEERS_MAX)
+		agent->peers[agent->n_peers++] = peer;
+}
+
+/* Rebuilds agent->peers. An address that a name no longer has is left out, or we would dial every
+ * former address of a dynamic DNS name for ever. */
+static void list_addresses(struct agent *agent)
+{
+	const struct options *options = agent->options;
+	const struct agent_seeds *seeds = agent->seeds;
+	struct ip ip;
+
+	agent->n_peers = 0;
+	for (size_t i = 0; i < options->n_peers; i++)
+		if (text_parse_ip(options->peers[i].host, ip.b, &ip.len))
+			add_address(agent, ip, options->peers[i].port);
+	for (const struct seed_name *name = seeds->names; name < seeds->names + seeds->n_names;
+	     name++)
+		for (size_t i = 0; i < name->n_found; i++)
+			add_address(agent, name->found[i], name->given.port);
 }
 
 /* Logs when a name stops resolving, resolves again, or gains an address. */
@@ -86,14 +105,24 @@ static void log_name(struct agent *agent, struct seed_name *name, bool is_new)
 	name->missing = asked->n == 0;
 }
 
-static bool add_resolved(struct agent *agent, struct seed_name *name)
+static bool had_address(const struct seed_name *name, const struct ip *ip)
+{
+	for (size_t i = 0; i < name->n_found; i++)
+		if (ip_eq(&name->found[i], ip))
+			return true;
+	return false;
+}
+
+/* Takes over the result of a lookup. Returns true if the name has gained an address. */
+static bool keep_resolved(struct agent *agent, struct seed_name *name)
 {
 	bool any = false;
 
-	for (size_t i = 0; i < name->asked.n; i++) {
-		struct endpoint peer = endpoint_of(agent, name->asked.ip[i], name->given.port);
-
-		any = add_address(agent, &peer) || any;
+	for (size_t i = 0; i < name->asked.n; i++)
+		any = any || !had_address(name, &name->asked.ip[i]);
+	if (name->asked.n > 0) {
+		name->n_found = name->asked.n;
+		memcpy(name->found, name->asked.ip, sizeof(name->found));
 	}
 	log_name(agent, name, any);
 	return any;
@@ -147,7 +176,8 @@ static void on_resolved(void *arg)
 		return;
 	}
 	for (size_t i = 0; i < agent->seeds->n_names; i++)
-		changed = add_resolved(agent, &agent->seeds->names[i]) || changed;
+		changed = keep_resolved(agent, &agent->seeds->names[i]) || changed;
+	list_addresses(agent);
 	loop_timer_start(&agent->seeds->names_timer,
 			 list_missing_names(agent) ? MISSING_AGAIN_MS : NAMES_AGAIN_MS);
 	report_peers(agent, changed);
@@ -184,23 +214,20 @@ static void load_given_peers(struct agent *agent)
 	struct agent_seeds *seeds = agent->seeds;
 	const struct options *options = agent->options;
 
-	agent->n_peers = seeds->n_names = 0;
+	seeds->n_names = 0;
 	seeds->names = xcalloc(options->n_peers + 1, sizeof(*seeds->names));
 	for (size_t i = 0; i < options->n_peers; i++) {
 		const struct peer_name *given = &options->peers[i];
 		struct seed_name *name = &seeds->names[seeds->n_names];
-		struct endpoint peer;
 		struct ip ip;
 
-		if (text_parse_ip(given->host, ip.b, &ip.len)) {
-			peer = endpoint_of(agent, ip, given->port);
-			(void)add_address(agent, &peer);
+		if (text_parse_ip(given->host, ip.b, &ip.len))
 			continue;
-		}
 		name->given = *given;
 		name->asked.host = name->given.host;
 		seeds->n_names++;
 	}
+	list_addresses(agent);
 	(void)list_missing_names(agent);
 }
 

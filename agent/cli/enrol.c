@@ -87,8 +87,7 @@ bool enrol_begin(const struct call *call, struct enrolment *ret, struct arena *a
 				   .arena = arena,
 				   .conf_path = *path ? path : OPTIONS_CONF };
 	ret->old_conf = (const char *)read_if_present(ret, ret->conf_path, false).data;
-	ret->conf = ret->old_conf ? ret->old_conf : "";
-	parse_settings(ret);
+	enrol_revert(ret);
 	randombytes_buf(random, sizeof(random));
 	identity_make(&ret->identity, random);
 	randombytes_buf(&ret->admission.id, sizeof(ret->admission.id));
@@ -109,6 +108,12 @@ void enrol_set(struct enrolment *e, const char *variable, const char *value)
 		    variable);
 	e->conf = arena_printf(e->arena, "%s%s%s=%s\n", e->conf, open_line ? "\n" : "", variable,
 			       value);
+	parse_settings(e);
+}
+
+void enrol_revert(struct enrolment *e)
+{
+	e->conf = e->old_conf ? e->old_conf : "";
 	parse_settings(e);
 }
 

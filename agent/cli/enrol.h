@@ -26,6 +26,7 @@ struct enrolment {
 	const char *address;
 	struct identity identity;
 	bool had_key, is_written;
+	bool has_new_peer;    /* only WEFT_PEER was written, which needs no restart */
 	bool changes_cluster; /* the machine is leaving another cluster for this one */
 	struct admission admission;
 };
@@ -35,6 +36,8 @@ struct enrolment {
 bool enrol_begin(const struct call *call, struct enrolment *ret, struct arena *arena);
 /* Appends VARIABLE=value to the settings, unless the variable already has that value. */
 void enrol_set(struct enrolment *e, const char *variable, const char *value);
+/* Discards the changes that enrol_set() has made. */
+void enrol_revert(struct enrolment *e);
 /* Configures the node to use this local address on the underlay. */
 void enrol_set_address(struct enrolment *e, const char *address);
 /* Reads the keys of the cluster's secret from this machine's secret file. Returns false if that
@@ -62,6 +65,13 @@ enum exit_status join_start_node(struct call *call, struct enrolment *e, cJSON *
 /* Joins the cluster of the node at call->arg, even if this machine was in another cluster. */
 enum exit_status join_cluster(const struct call *call, struct enrolment *e,
 			      struct join_token token);
+
+/* ---- join_again.c: `weftctl join` on a machine that is a node already */
+
+/* Stores `member`, which e->conf has just added to WEFT_PEER, and makes the agent use it. Fails
+ * unless the agent finds its cluster there, or `is_vouched_for` says that a token has proved so. */
+void join_again_at(const struct call *call, struct enrolment *e, const struct peer_name *member,
+		   bool is_vouched_for);
 
 /* ---- recover.c: rebuilding a cluster whose managers were lost or stolen */
 

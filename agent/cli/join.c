@@ -88,7 +88,9 @@ enum exit_status join_start_node(struct call *call, struct enrolment *e, cJSON *
 	options_done(&e->options);
 	call->wait_s = call->wait_s ?: VERDICT_S;
 	if (json)
-		cJSON_AddBoolToObject(json, "changed", e->is_written);
+		cJSON_AddBoolToObject(json, "changed", e->is_written || e->has_new_peer);
+	else if (e->has_new_peer)
+		show_line("this machine now looks for its cluster at %s", call->arg);
 	else if (!e->is_written)
 		show_line("this machine is a node already");
 	if (start_service(call, e))
@@ -292,10 +294,19 @@ static enum exit_status finish_join(struct call call, struct enrolment *e)
 	return status;
 }
 
-/* Returns true if this machine is already a member, so that repeating `weftctl join` succeeds
- * without changing anything. `offer` is the other node's reply, or NULL if the request failed, for
- * example because the token has since expired. In that case we assume that we are still a member,
- * unless our agent says that it has left or that the cluster refuses it. */
+static enum exit_status repeat_join(struct call call, struct enrolment *e,
+				    const struct peer_name *member, bool is_vouched_for)
+{
+	find_socket(&call, e);
+	if (strcmp(e->conf, e->old_conf ?: "") != 0)
+		join_again_at(&call, e, member, is_vouched_for);
+	return finish_join(call, e);
+}
+
+/* Returns true if this machine is already a member, so that repeating `weftctl join` changes at
+ * most WEFT_PEER. `offer` is the other node's reply, or NULL if the request failed, for example
+ * because the token has since expired. In that case we assume that we are still a member, unless
+ * our agent says that it has left or that the cluster refuses it. */
 static bool is_repeated(struct call call, const struct enrolment *e, const struct join_offer *offer)
 {
 	const Weft__Local__Status *status;
@@ -324,7 +335,7 @@ enum exit_status join_cluster(const struct call *call, struct enrolment *e, stru
 	e->admission.ticket = tokens_sign_ticket(&key, &uid);
 	why = fetch_offer(e, &member, &token, &at, &offer);
 	if (is_repeated(*call, e, why ? NULL : &offer))
-		return finish_join(*call, e);
+		return repeat_join(*call, e, &member, !why);
 	while (why && talk_now_ms() < end_ms) {
 		poll(NULL, 0, RETRY_MS);
 		why = fetch_offer(e, &member, &token, &at, &offer);
@@ -351,11 +362,28 @@ static bool has_nothing_to_lose(struct call call, const struct enrolment *e)
 	       ledger_fetch(&call).config->policies_in == 0;
 }
 
-static enum exit_status run_join(const struct call *call)
+static enum exit_status join_without_token(const struct call *call)
 {
-	struct join_token token = token_read(call, call->args[1]);
+	struct peer_name member;
 	struct enrolment e;
 
+	enrol_begin(call, &e, call->arena);
+	if (!is_repeated(*call, &e, NULL))
+		die(call, EXIT_USAGE,
+		    "this machine is not a member, so it needs a token: run 'weftctl token' on a "
+		    "manager");
+	member = add_member(&e, call->arg);
+	return repeat_join(*call, &e, &member, false);
+}
+
+static enum exit_status run_join(const struct call *call)
+{
+	struct join_token token;
+	struct enrolment e;
+
+	if (!call->args[1])
+		return join_without_token(call);
+	token = token_read(call, call->args[1]);
 	if (enrol_begin(call, &e, call->arena))
 		e.changes_cluster = e.identity.creates ||
 				    !join_token_fits(&token, &e.identity.cluster);
@@ -366,13 +394,16 @@ static enum exit_status run_join(const struct call *call)
 
 const struct verb verb_join = {
 	.name = "join",
-	.arg = "ADDRESS TOKEN",
+	.arg = "ADDRESS [TOKEN]",
 	.options = { "wait" },
 	.summary = "join this machine to an existing cluster",
 	.help = "Fetches the cluster's settings from the node at ADDRESS, checks that this\n"
 		"machine can run Weft, starts weftd and reports its status. It is safe to run the\n"
 		"command again. With a new token, it also brings back a node that was removed\n"
 		"with 'weftctl forget'.\n\n"
+		"If ADDRESS is a DNS name, this machine follows it when its address changes.\n"
+		"Otherwise, run the command again with the new address. A machine that is already\n"
+		"a member needs no TOKEN, and stores ADDRESS only if its cluster is there.\n\n"
 		"To get a TOKEN, run 'weftctl token' on a manager. To hide the token from other\n"
 		"users of this machine, give the name of a file that contains it, or \"-\" to\n"
 		"read it from standard input.\n\n"

@@ -101,13 +101,20 @@ struct dial_target *dial_target(struct dial *dial, const struct endpoint *endpoi
 
 void dial_configured(struct dial *dial, size_t n, const struct endpoint *peers)
 {
-	for (size_t i = 0; i < dial->n; i++)
-		dial->targets[i].configured = false;
-	/* Mark the existing targets as configured first, because adding a new target may evict any
-	 * that is not marked. */
+	struct bitmap listed = { 0 };
+
 	for (size_t i = 0; i < n; i++)
 		if (dial_find(dial, &peers[i]))
-			dial_target(dial, &peers[i])->configured = true;
+			bitmap_set(&listed, (size_t)(dial_find(dial, &peers[i]) - dial->targets));
+	/* A failure no longer counts if the operator has just added the address, which may now lead
+	 * to another machine, or has removed it. We mark the other targets before we add any,
+	 * because that may evict one that is not marked. */
+	for (size_t i = dial->n; i-- > 0;)
+		if (dial->targets[i].why && dial->targets[i].configured != bitmap_test(&listed, i))
+			remove_target(dial, i);
+		else
+			dial->targets[i].configured = bitmap_test(&listed, i);
+	bitmap_done(&listed);
 	for (size_t i = 0; i < n; i++)
 		dial_target(dial, &peers[i])->configured = true;
 }

@@ -117,6 +117,8 @@ void report_verdict(struct status_ctx *ctx, Weft__Local__Status *report);
  * that do not resolve, then peers that do not answer. The result is in the step's arena. */
 size_t targets_missed(struct status_ctx *ctx, Weft__Local__Target ***ret);
 size_t targets_count_missed(const struct status_ctx *ctx);
+/* Lists all --peer addresses, from which `weftctl join` learns whether a new one works. */
+size_t targets_seeds(struct status_ctx *ctx, Weft__Local__Seed ***ret);
 /* Counts the --peer addresses that refuse this node. Returns 0 while any peer is connected. */
 size_t targets_refusing(struct status_ctx *ctx, const Weft__Local__Target **ret_first);
 /* True if a connection attempt has failed and no peer is connected. */

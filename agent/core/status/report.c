@@ -403,8 +403,10 @@ Weft__Local__Status *report_gather(struct status_ctx *ctx, const struct status_r
 	report_verdict(ctx, report);
 	fill_counters(ctx, report);
 	report->n_targets = targets_missed(ctx, &report->targets);
-	if (asked->with_peers)
+	if (asked->with_peers) {
 		report_peers(ctx, report);
+		report->n_seeds = targets_seeds(ctx, &report->seeds);
+	}
 	if (asked->with_blocks)
 		report_ipam_blocks(ctx, report);
 	if (asked->with_pods)

@@ -110,3 +110,41 @@ size_t targets_refusing(struct status_ctx *ctx, const Weft__Local__Target **ret_
 	}
 	return n;
 }
+
+static const char *node_at(const struct status_ctx *ctx, const struct dial_target *target)
+{
+	if (target->known && ledger_member(ctx->view, &target->uid))
+		return node_name_of(ctx->node, &target->uid);
+	for (size_t i = 0; i < ctx->view->n_peers; i++)
+		if (endpoint_eq(&ctx->view->peers[i].endpoint, &target->endpoint))
+			return ctx->view->peers[i].name;
+	return "";
+}
+
+/* A peer that refuses this node as a stranger greets it too, so we wait for the peer's PING. */
+static bool is_accepted_at(const struct status_ctx *ctx, const struct dial_target *target)
+{
+	const struct conn *conn = conns_up_with(&ctx->member->conns, &target->uid);
+
+	return target->is_self || (target->known && conn && conn->placed);
+}
+
+size_t targets_seeds(struct status_ctx *ctx, Weft__Local__Seed ***ret)
+{
+	const struct dial *dial = &ctx->member->dial;
+	size_t n = 0;
+
+	*ret = out_list(ctx->out, dial->n);
+	for (size_t i = 0; i < dial->n; i++) {
+		const struct dial_target *target = &dial->targets[i];
+		Weft__Local__Seed *seed;
+
+		if (!target->configured)
+			continue;
+		seed = (*ret)[n++] = OUT_NEW(ctx->out, seed);
+		seed->address = target_name(ctx, &target->endpoint);
+		seed->node = out_text(ctx->out, "%s", node_at(ctx, target));
+		seed->reached = is_accepted_at(ctx, target);
+	}
+	return n;
+}

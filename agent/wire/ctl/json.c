@@ -119,6 +119,7 @@ static const struct field_rule {
 	{ FIELD(Status, all_pods), .omitted = true },
 	{ FIELD(Status, next_block), .omitted = true },
 	{ FIELD(Status, holders), .omitted = true },
+	{ FIELD(Status, seeds), .omitted = true },
 	{ FIELD(Status, address), .omitted = true },
 	{ FIELD(Status, faults), .omitted = true },
 	{ FIELD(Status, more_faults), .omitted = true },

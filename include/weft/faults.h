@@ -185,7 +185,7 @@ enum fault_level {
 	X(FAULT_LEADER_MISSING, "leader-missing", IS_ABSENCE, "the leader {node} is missing", \
 	  NO_NEW_BLOCKS, \
 	  "start its machine or its agent. If it is gone for good, run 'weftctl leader move " \
-	  "--force' on another manager, or 'weftctl recover' if no manager is left", \
+	  "--force' on another manager, or else see 'weftctl help ledger restore'", \
 	  "another node should take over automatically. If the cluster has control-plane Nodes, " \
 	  "only they are eligible. Check with 'kubectl -n {ns} get nodes,lease,pods -o wide'") \
 	X(FAULT_SILENT, "silent", IS_ABSENCE, "{node} does not answer", \

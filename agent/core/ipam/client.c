@@ -40,7 +40,7 @@ static const char *reach_leader(struct ipam_ctx *ctx, const struct uid *leader, 
 	if (row && !ctx->view->config.shared && strcmp(row->name, ctx->settings->name) == 0)
 		return "the leader has this node's name but a different key: if "
 		       "this machine replaces it, run 'weftctl leader move "
-		       "--force' on another manager, or see 'weftctl help recover'";
+		       "--force' on another manager, or see 'weftctl help ledger restore'";
 	return out_text(ctx->out,
 			"no connection to the leader %s: new blocks must wait, owned blocks keep "
 			"serving",

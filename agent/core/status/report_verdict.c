@@ -213,7 +213,10 @@ static const char *advice_without_leader(struct status_ctx *ctx, enum ledger_sto
 		return NULL;
 	if (store == LEDGER_IN_ETCD && managers_count(&ctx->view->config) != 1)
 		return "another manager takes over when it can write to etcd";
-	return out_text(ctx->out, "start its machine or its agent. If it is off for good, %s",
+	return out_text(ctx->out, "start its machine or its agent. %sIf it is off for good, %s",
+			targets_all_missed(ctx)
+				? "If it has a new address, run 'weftctl join ADDRESS' here. "
+				: "",
 			node_leader_advice(ctx->node));
 }
 

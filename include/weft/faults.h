@@ -325,7 +325,11 @@ enum fault_level {
 	  "give that network a subnet outside the pod range, or remove it") \
 	X(FAULT_POLICY_UNREAD, "policy-unread", IS_NODE, \
 	  "{node} cannot tell which pods a network policy selects", \
-	  "the policy is not enforced as written", "shorten or correct the policy")
+	  "the policy is not enforced as written", "shorten or correct the policy") \
+	X(FAULT_MOVED, "moved", IS_CAUSE, "{node} has a new address, and hears no other node", \
+	  "its pods cannot reach other nodes", \
+	  "if the other nodes joined by a DNS name, point it at this machine. Otherwise run " \
+	  "'weftctl join {detail}' on each of them")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

@@ -63,6 +63,12 @@ struct floor {
 	uint64_t encrypt_in, policies_in;
 };
 
+/* The addresses that this node had when it was last connected to another member. */
+struct known_at {
+	struct ip own;   /* the address that it advertised */
+	struct ip outer; /* the public address of its one-to-one NAT, or empty */
+};
+
 struct record_node {
 	struct uuid cluster;
 	/* The signing key of the current leader, saved so that a restarted agent still knows whose
@@ -75,6 +81,7 @@ struct record_node {
 	uint64_t admission;
 	bool obeys_store;
 	bool nat_seen;       /* a trusted peer has reported that this node is behind NAT */
+	struct known_at known_at;
 	uint32_t tunnel_mtu; /* for pods that start after a reboot, before there is an underlay */
 	struct floor floor;
 	struct prefix range;

@@ -62,6 +62,8 @@ static bool is_outdated(const struct ipam_ctx *ctx)
 	       node->managers.version != ctx->replica->trust.managers.version ||
 	       node->obeys_store != ctx->replica->trust.obeys_store ||
 	       node->tunnel_mtu != ctx->node->last_mtu || node->nat_seen != ctx->node->nat_seen ||
+	       !ip_eq(&node->known_at.own, &ctx->node->known_at.own) ||
+	       !ip_eq(&node->known_at.outer, &ctx->node->known_at.outer) ||
 	       node->range.len != ctx->settings->range.len;
 }
 
@@ -77,6 +79,7 @@ static void update_record(struct ipam_ctx *ctx)
 		.admission = ctx->settings->admission.id,
 		.obeys_store = ctx->replica->trust.obeys_store,
 		.nat_seen = ctx->node->nat_seen,
+		.known_at = ctx->node->known_at,
 		.tunnel_mtu = ctx->node->last_mtu,
 		.floor = ctx->node->floor,
 		.range = ctx->settings->range,

@@ -32,6 +32,7 @@ void member_run(struct member_ctx *ctx)
 	conns_expire(&ctx->conns, ctx->out);
 	strangers_run(ctx);
 	duplicate_id_run(ctx);
+	known_at_run(ctx);
 }
 
 void member_flush(struct member_ctx *ctx, const struct dial_needs *needs, bool has_block)

@@ -177,6 +177,10 @@ void gossip_announce(struct member_ctx *ctx, bool has_block);
 void gossip_flush(struct member_ctx *ctx);
 struct instant gossip_deadline(const struct member_ctx *ctx);
 
+/* ---- known_at.c: the address at which the other members know this node */
+
+void known_at_run(struct member_ctx *ctx);
+
 /* ---- duplicate_id.c: detecting cloned machines, which share one identity */
 
 /* Call this when the newest record for our uid was signed by another process, such as a clone of

@@ -51,6 +51,13 @@ bool node_is_behind_nat(const struct node_ctx *ctx)
 	return ctx->nat_seen && ctx->underlay.advertised.len == 0;
 }
 
+bool node_has_moved(const struct node_ctx *ctx)
+{
+	struct ip own = node_underlay_ip(ctx);
+
+	return own.len && ctx->known_at.own.len && !ip_eq(&own, &ctx->known_at.own);
+}
+
 void node_clear_store_error(struct node_ctx *ctx, enum store_file file)
 {
 	if (ctx->failed_store == file)

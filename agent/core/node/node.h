@@ -142,6 +142,8 @@ struct node_ctx {
 	bool lan_proven;
 	struct endpoint outer; /* our WireGuard endpoint as seen from outside a NAT, if known */
 
+	struct known_at known_at; /* member/known_at.c keeps this up to date */
+
 	struct k8s k8s;
 
 	struct ledger view;  /* our current copy of the ledger */
@@ -187,6 +189,9 @@ const char *node_leader_advice(struct node_ctx *ctx);
  * returns false with --advertise, because the operator has then made the node reachable through its
  * NAT. */
 bool node_is_behind_nat(const struct node_ctx *ctx);
+/* Returns true if this node's address has changed, and it has not been connected to another member
+ * since. */
+bool node_has_moved(const struct node_ctx *ctx);
 struct endpoint node_listen(const struct node_ctx *ctx);
 /* Returns the underlay address that this node advertises to others; empty if it has none. */
 struct ip node_underlay_ip(const struct node_ctx *ctx);

@@ -110,6 +110,14 @@ void report_relays(struct status_ctx *ctx, Weft__Local__Status *report);
 /* Chooses the one-sentence summary from the faults already in the report, so it must be called
  * after report_faults(). */
 void report_verdict(struct status_ctx *ctx, Weft__Local__Status *report);
+/* True if this node has had no connection for longer than a restart or a new dial takes. */
+bool report_is_long_disconnected(const struct status_ctx *ctx);
+
+/* ---- report_moved.c: a node that the others may no longer find */
+
+void report_moved(struct status_ctx *ctx, Weft__Local__Status *report);
+/* Extends the verdict's advice, so it must be called after report_verdict(). */
+void report_moved_unseen(struct status_ctx *ctx, Weft__Local__Status *report);
 
 /* ---- targets.c: peer addresses that we cannot connect to */
 

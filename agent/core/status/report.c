@@ -400,7 +400,9 @@ Weft__Local__Status *report_gather(struct status_ctx *ctx, const struct status_r
 	report_faults(ctx, report);
 	report_relays(ctx, report);
 	report_access(ctx, report);
+	report_moved(ctx, report);
 	report_verdict(ctx, report);
+	report_moved_unseen(ctx, report);
 	fill_counters(ctx, report);
 	report->n_targets = targets_missed(ctx, &report->targets);
 	if (asked->with_peers) {

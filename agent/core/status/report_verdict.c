@@ -135,14 +135,18 @@ static struct instant disconnected_since(const struct status_ctx *ctx)
 	return ctx->out->counters[METRIC_CONNS_CLOSED] ? conns->closed_at : ctx->node->started_at;
 }
 
-static bool is_alone(const struct status_ctx *ctx, const struct group *groups, size_t n_others)
+bool report_is_long_disconnected(const struct status_ctx *ctx)
 {
 	struct instant since = disconnected_since(ctx);
-	bool all_are_away = groups[DOWN].n + groups[SILENT].n == n_others;
-	bool is_long_disconnected = !instant_is_never(since) &&
-				    instant_diff_ms(ctx->out->now, since) >= ALONE_LASTS_MS;
 
-	return n_others > 1 && (all_are_away || is_long_disconnected);
+	return !instant_is_never(since) && instant_diff_ms(ctx->out->now, since) >= ALONE_LASTS_MS;
+}
+
+static bool is_alone(const struct status_ctx *ctx, const struct group *groups, size_t n_others)
+{
+	bool all_are_away = groups[DOWN].n + groups[SILENT].n == n_others;
+
+	return n_others > 1 && (all_are_away || report_is_long_disconnected(ctx));
 }
 
 /* Several nodes rarely fail at once, so a node that can reach none of the others reports itself as

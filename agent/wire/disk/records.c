@@ -136,6 +136,13 @@ static const char *code_name(struct codec *c, const char *name, size_t max)
 	return buf;
 }
 
+static void code_ip(struct codec *c, struct ip *ip)
+{
+	NUMBER(c, ip->len, 1);
+	if (require(c, ip->len == 0 || ip->len == 4 || ip->len == 16))
+		code_bytes(c, ip->b, ip->len);
+}
+
 /* ---- the bodies of records */
 
 static void code_node(struct codec *c, struct record_node *node)
@@ -152,6 +159,8 @@ static void code_node(struct codec *c, struct record_node *node)
 	for (size_t i = 0; i < node->managers.n; i++)
 		BYTES(c, node->managers.keys[i].b);
 	code_flags(c, 2, (bool *const[]){ &node->obeys_store, &node->nat_seen });
+	code_ip(c, &node->known_at.own);
+	code_ip(c, &node->known_at.outer);
 	NUMBER(c, node->tunnel_mtu, 4);
 	NUMBER(c, node->floor.encrypt, 1);
 	require(c, node->floor.encrypt <= ENCRYPT_ALL);

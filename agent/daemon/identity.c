@@ -203,6 +203,7 @@ static void fill_settings(struct agent *agent)
 		config->init = agent->identity.creates;
 		config->adopted = agent->identity.cluster;
 	}
+	config->state_stamp = directory_stamp(&agent->claim.state);
 	config->vtep_mac = uid_mac(&config->uid);
 	strcpy(config->facts.agent_version, WEFT_VERSION);
 	if (uname(&host) == 0)

@@ -329,7 +329,13 @@ enum fault_level {
 	X(FAULT_MOVED, "moved", IS_CAUSE, "{node} has a new address, and hears no other node", \
 	  "its pods cannot reach other nodes", \
 	  "if the other nodes joined by a DNS name, point it at this machine. Otherwise run " \
-	  "'weftctl join {detail}' on each of them")
+	  "'weftctl join {detail}' on each of them") \
+	X(FAULT_RESTORED, "restored", IS_CAUSE, \
+	  "{node} was restored from a backup, and waits for the other nodes", \
+	  "it starts no pods, serves no clients and makes no changes to the cluster", \
+	  "if the other nodes joined by a DNS name, point it at this machine. Otherwise run " \
+	  "'weftctl join {detail}' on each of them. If the missing nodes are gone for good, or " \
+	  "there are none, run 'weftctl leader move --force' here")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

@@ -111,6 +111,8 @@ struct config {
 	uint8_t term_seed[32];
 	uint8_t wg_seed[32]; /* the secret seed for WireGuard keys; never written to disk */
 	struct boot_id boot;
+	/* Identifies the state directory, and differs in a copy of it. It is 0 if unknown. */
+	uint64_t state_stamp;
 	struct mac vtep_mac;
 	struct facts facts;
 	uint8_t block_len;

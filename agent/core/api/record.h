@@ -79,6 +79,8 @@ struct record_node {
 	/* Identifies the run of `weftctl init`, `join` or `recover` that admitted this node, so
 	 * that state left in /run by an earlier membership is recognised and ignored. */
 	uint64_t admission;
+	uint64_t state_stamp; /* config.state_stamp of the agent that wrote this record */
+	bool is_restored;     /* see struct node_ctx */
 	bool obeys_store;
 	bool nat_seen;       /* a trusted peer has reported that this node is behind NAT */
 	struct known_at known_at;

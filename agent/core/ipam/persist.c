@@ -62,6 +62,8 @@ static bool is_outdated(const struct ipam_ctx *ctx)
 	       node->managers.version != ctx->replica->trust.managers.version ||
 	       node->obeys_store != ctx->replica->trust.obeys_store ||
 	       node->tunnel_mtu != ctx->node->last_mtu || node->nat_seen != ctx->node->nat_seen ||
+	       node->state_stamp != ctx->settings->state_stamp ||
+	       node->is_restored != ctx->node->is_restored ||
 	       !ip_eq(&node->known_at.own, &ctx->node->known_at.own) ||
 	       !ip_eq(&node->known_at.outer, &ctx->node->known_at.outer) ||
 	       node->range.len != ctx->settings->range.len;
@@ -77,6 +79,8 @@ static void update_record(struct ipam_ctx *ctx)
 		.term = ctx->replica->trust.term,
 		.managers = ctx->replica->trust.managers,
 		.admission = ctx->settings->admission.id,
+		.state_stamp = ctx->settings->state_stamp,
+		.is_restored = ctx->node->is_restored,
 		.obeys_store = ctx->replica->trust.obeys_store,
 		.nat_seen = ctx->node->nat_seen,
 		.known_at = ctx->node->known_at,

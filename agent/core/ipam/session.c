@@ -85,6 +85,8 @@ const char *session_obstacle(const struct ipam_ctx *ctx)
 {
 	if (ctx->node->id_state == ID_DUPLICATE)
 		return "another agent is running with this node's identity";
+	if (ctx->node->is_restored)
+		return "it was restored from a backup, and waits for the other nodes";
 	if (ctx->node->id_state == ID_TENTATIVE && node_in_cluster(ctx->node))
 		return "it is checking its blocks with its neighbours, which takes up to 10 s";
 	if (awaits_store(ctx))

@@ -8,10 +8,15 @@
  * and pass on any newer version automatically. The wait ends when every member has reported a
  * version no newer than ours, or ten seconds (CATCH_UP_LINKED_MS) after we heard from the first
  * one. A node may catch up before it becomes the leader.
+ *
+ * If we know that our state comes from a backup, the wait has no time limit. The members that we
+ * hear first may have been switched off for as long as the backup is old.
  */
 #include "core/leader/private.h"
 
 #include "base/text.h"
+
+enum { DIAL_AGAIN_MS = 5000 };
 
 static void forget_answers(struct leader_ctx *ctx)
 {
@@ -25,6 +30,25 @@ static int64_t wait_alone_ms(const struct leader_ctx *ctx)
 	if (ctx->force.client)
 		return CATCH_UP_LINKED_MS;
 	return node_is_only_manager(ctx->node) ? CATCH_UP_ONLY_MANAGER_MS : CATCH_UP_ALONE_MS;
+}
+
+void catch_up_start(struct leader_ctx *ctx)
+{
+	const struct record_node *saved = &ctx->ipam->persist.node;
+	uint64_t stamp = ctx->settings->state_stamp;
+	bool is_copy = stamp && saved->state_stamp && stamp != saved->state_stamp;
+	bool is_manager = false;
+
+	for (size_t i = 0; i < saved->managers.n; i++)
+		is_manager |= sign_pk_eq(&saved->managers.keys[i], &ctx->settings->sign_key.pk);
+	ctx->node->is_restored =
+		saved->is_restored || (is_copy && is_manager && !saved->obeys_store);
+}
+
+/* An operator who forces this node to lead has decided not to wait for all members. */
+static bool awaits_all(const struct leader_ctx *ctx)
+{
+	return ctx->node->is_restored && !ctx->force.client;
 }
 
 void catch_up_begin(struct leader_ctx *ctx)
@@ -66,6 +90,9 @@ static bool must_hear_member(const struct leader_ctx *ctx)
 
 const char *catch_up_obstacle(const struct leader_ctx *ctx)
 {
+	if (awaits_all(ctx))
+		return "the leader was restored from a backup, and makes no changes until it has "
+		       "heard from all other nodes: see its 'weftctl status'";
 	if (must_hear_member(ctx) && !ctx->view->config.shared)
 		return "the leader cannot reach any other member, so it "
 		       "makes no changes: start one, or if all are down, "
@@ -200,8 +227,59 @@ static bool has_listened_long_enough(const struct leader_ctx *ctx)
 						  !neighbour_is_ahead(ctx, catch_up->stored));
 }
 
+static const struct peer_row *first_awaited(const struct leader_ctx *ctx)
+{
+	bool is_current = ctx->catch_up.generation == ctx->view->generation;
+
+	for (size_t i = is_current ? ctx->catch_up.n_done : 0; i < ctx->view->n_peers; i++)
+		if (is_awaited(ctx, i))
+			return &ctx->view->peers[i];
+	return NULL;
+}
+
+const char *catch_up_awaited(const struct leader_ctx *ctx)
+{
+	const struct peer_row *row = first_awaited(ctx);
+
+	return row ? row->name : NULL;
+}
+
+/* Only neighbours report their versions, and in a large cluster most members are not our
+ * neighbours. Connect to them one after the other. */
+static void dial_awaited(struct leader_ctx *ctx)
+{
+	struct catch_up *catch_up = &ctx->catch_up;
+	const struct peer_row *row = first_awaited(ctx);
+	const struct member *member = row ? members_by_uid(&ctx->member->members, &row->uid) : NULL;
+
+	if (!member || conns_with(&ctx->member->conns, &row->uid))
+		return;
+	if (uid_eq(&catch_up->dialled, &row->uid) &&
+	    !instant_reached(ctx->out->now, catch_up->dial_again_at))
+		return;
+	catch_up->dialled = row->uid;
+	catch_up->dial_again_at = instant_add_ms(ctx->out->now, DIAL_AGAIN_MS);
+	dial_somehow(ctx->member, member);
+}
+
+static void run_restored(struct leader_ctx *ctx)
+{
+	if (ctx->view->version == 0)
+		return;
+	if (!ledger_is_leader(ctx->view, &ctx->settings->uid) || ctx->view->config.shared)
+		ctx->node->is_restored = false; /* only a leader has to hear from everyone */
+	else if (!ctx->catch_up.asking && !ctx->force.client)
+		catch_up_begin(ctx);
+	else
+		dial_awaited(ctx);
+}
+
 static bool has_waited_enough(struct leader_ctx *ctx)
 {
+	/* The backup may be from before any other node joined, so even if it lists no member, we
+	 * must hear from one. */
+	if (awaits_all(ctx))
+		return all_have_shown(ctx) && ctx->catch_up.linked;
 	if (instant_reached(ctx->out->now, ctx->catch_up.until) && !must_hear_member(ctx))
 		return true;
 	return all_have_shown(ctx) || has_listened_long_enough(ctx);
@@ -210,9 +288,11 @@ static bool has_waited_enough(struct leader_ctx *ctx)
 void catch_up_run(struct leader_ctx *ctx)
 {
 	struct catch_up *catch_up = &ctx->catch_up;
-	bool linked = (catch_up->asking || ledger_writer_is_active(ctx->node->writer)) &&
-		      is_linked(ctx);
+	bool linked;
 
+	if (ctx->node->is_restored)
+		run_restored(ctx);
+	linked = (catch_up->asking || ledger_writer_is_active(ctx->node->writer)) && is_linked(ctx);
 	/* While a leader has no connections, another node may take over and grant blocks without
 	 * its knowledge. When we lose our last connection, we therefore pause writes and catch up
 	 * again. */
@@ -225,9 +305,11 @@ void catch_up_run(struct leader_ctx *ctx)
 	}
 	if (catch_up->asking && !has_waited_enough(ctx))
 		return;
+	if (catch_up->asking && awaits_all(ctx))
+		ctx->node->is_restored = false;
 	catch_up->asking = false;
 	catch_up->linked = linked;
-	ledger_writer_hold(ctx->node->writer, !catch_up_is_done(ctx));
+	ledger_writer_hold(ctx->node->writer, !catch_up_is_done(ctx) || ctx->node->is_restored);
 }
 
 struct instant catch_up_deadline(const struct leader_ctx *ctx)

@@ -37,6 +37,7 @@ bool election_start(struct leader_ctx *ctx, bool log_lost)
 	uint64_t seen =
 		max_u64(ctx->replica->trust.least_version, ctx->ipam->persist.node.confirmed_in);
 
+	catch_up_start(ctx);
 	ctx->election.proven = seen;
 	ctx->election.shown = ctx->replica->trust.term;
 	if (logged->version > 0 && node_in_cluster(ctx->node) &&

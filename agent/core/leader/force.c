@@ -79,6 +79,7 @@ static void begin_forced_term(struct leader_ctx *ctx)
 	out_log(ctx->out, TRACE_WARN,
 		"the operator has forced this node to lead -> continuing from version %llu",
 		(unsigned long long)value->version);
+	ctx->node->is_restored = false;
 	election_begin(ctx, value, ledger_term_of(ctx->election.proven));
 	ctx->force.state = FORCE_STORING;
 }

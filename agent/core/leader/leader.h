@@ -73,6 +73,8 @@ bool catch_up_is_done(const struct leader_ctx *ctx);
 /* If the ledger names this node as leader but it cannot accept commands yet, for example because it
  * is still collecting the members' ledger versions, returns the reason. Otherwise returns NULL. */
 const char *catch_up_obstacle(const struct leader_ctx *ctx);
+/* Returns the name of a member that has not reported its ledger version yet, or NULL. */
+const char *catch_up_awaited(const struct leader_ctx *ctx);
 void catch_up_ping(struct leader_ctx *ctx, const struct conn *conn, const struct ping *ping);
 
 /* ---- commands.c: receiving requests to change the ledger */

@@ -53,6 +53,9 @@ struct catch_up {
 	uint64_t generation;
 	struct bitmap shown; /* the members that have reported a ledger no newer than ours */
 	size_t n_done;       /* we no longer wait for the first n_done nodes in the ledger */
+	/* The member that a restored leader has last dialled, and when it may dial it again. */
+	struct uid dialled;
+	struct instant dial_again_at;
 	/* When we began to wait for the previous leader's lease to expire. Members were already
 	 * reporting their versions then, so the wait can count towards catching up. */
 	struct instant listening_since;
@@ -68,6 +71,8 @@ void catch_up_backdate(struct leader_ctx *ctx, struct instant since, uint64_t st
 /* Stops waiting for the members' ledger versions. shared_store.c calls this when its own checks
  * have found that it may begin to lead. */
 void catch_up_end(struct leader_ctx *ctx);
+/* At startup, finds out whether this node's state was restored from a backup. */
+void catch_up_start(struct leader_ctx *ctx);
 void catch_up_run(struct leader_ctx *ctx);
 struct instant catch_up_deadline(const struct leader_ctx *ctx);
 

@@ -81,6 +81,9 @@ bool restore_requested(struct leader_ctx *ctx, const struct request *request)
 		ctx->election.begun = ctx->replica->trust.term;
 	ledger_writer_stop(ctx->node->writer, ctx->out);
 	ledger_copy(ctx->view, &saved);
+	/* If the restore is refused later, the saved ledger stays our copy, and may name us as the
+	 * leader. We must then not begin to lead by ourselves. */
+	ctx->node->is_restored = true;
 	/* Even on a freshly installed machine, connect to the members in the restored ledger, as an
 	 * existing member does after a reboot. */
 	ctx->node->started_in_cluster = true;

@@ -19,7 +19,7 @@ void known_at_run(struct member_ctx *ctx)
 {
 	struct node_ctx *node = ctx->node;
 	bool has_moved = node_has_moved(node);
-	bool is_only_node = ctx->view->n_attached == 1 && node_own_row(node);
+	bool is_only_node = ctx->view->n_attached == 1 && node_own_row(node) && !node->is_restored;
 
 	if (!node->underlay.have || ctx->settings->k8s)
 		return;

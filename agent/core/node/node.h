@@ -152,6 +152,9 @@ struct node_ctx {
 	/* A state file was unreadable. This node may already belong to a cluster, so it must not
 	 * create a second one. */
 	bool logs_lost;
+	/* This node may be the leader, but its state comes from a backup. Until leader/catch_up.c
+	 * has heard from every member, it neither changes the ledger nor assigns addresses. */
+	bool is_restored;
 	struct ledger_writer *writer;
 	struct floor floor;
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tells the operator how to lead the other nodes to this one, if they still look for it at its old
- * address. */
+ * address, or if it was restored from a backup and waits for them. */
 #include "core/status/private.h"
 
 #define PUBLIC_ADDRESS "PUBLIC_ADDRESS"
@@ -14,15 +14,34 @@ static const char *address_to_dial(struct status_ctx *ctx)
 	bool was_public =
 		node->known_at.outer.len || wg_is_public(ctx->settings, node->known_at.own);
 
+	if (!node_has_moved(node) && node->outer.ip_len)
+		return report_text_ip(ctx, endpoint_ip(&node->outer));
 	if (was_public && !node->underlay.advertised.len && !wg_is_public(ctx->settings, own))
 		return PUBLIC_ADDRESS;
 	return report_text_ip(ctx, own);
+}
+
+static void add_restored(struct status_ctx *ctx, Weft__Local__Status *report)
+{
+	const char *awaited = catch_up_awaited(ctx->leader);
+
+	report_add(ctx, report,
+		   (struct fault_draft){
+			   .code = FAULT_RESTORED,
+			   .node = ctx->settings->name,
+			   .detail = address_to_dial(ctx),
+			   .why = out_text(ctx->out, "%s may have a newer ledger",
+					   awaited ?: "a node that joined after the backup") });
 }
 
 void report_moved(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	struct fault_draft fault = { .code = FAULT_MOVED, .node = ctx->settings->name };
 
+	if (ctx->node->is_restored) {
+		add_restored(ctx, report);
+		return;
+	}
 	/* Nobody can dial a node behind NAT, so its address is of no use to the others. */
 	if (!node_has_moved(ctx->node) || node_is_behind_nat(ctx->node) ||
 	    !report_is_long_disconnected(ctx))

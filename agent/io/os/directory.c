@@ -141,6 +141,19 @@ int directory_lock(struct directory *dir, struct err *err)
 	return 0;
 }
 
+/* The lock file is never replaced, and no backup program can restore a file's inode number or its
+ * time of birth. */
+uint64_t directory_stamp(const struct directory *dir)
+{
+	struct statx lock;
+
+	if (statx(dir->lock_fd, "", AT_EMPTY_PATH, STATX_INO | STATX_BTIME, &lock) < 0)
+		return 0;
+	if (!(lock.stx_mask & STATX_BTIME))
+		return lock.stx_ino;
+	return lock.stx_ino + (uint64_t)lock.stx_btime.tv_sec * 1000000000 + lock.stx_btime.tv_nsec;
+}
+
 static bool may_give(const struct directory *dir, const char *name)
 {
 	struct stat stat;

@@ -32,6 +32,9 @@ int directory_share(struct directory *dir, const char *path, struct err *err);
 /* Locks the directory until it is closed. Fails with -EWOULDBLOCK and "another weftd (pid N) uses
  * PATH" if it is already locked. */
 int directory_lock(struct directory *dir, struct err *err);
+/* Returns a number that stays the same for as long as this locked directory exists, but differs in
+ * a copy of its files, such as a restored backup. Returns 0 if the file system cannot tell. */
+uint64_t directory_stamp(const struct directory *dir);
 /* Makes weftd's user the owner of the directory and its files, without following symbolic links. To
  * avoid taking over another program's files, this fails with -EINVAL if weftd does not own the
  * directory yet and `is_ours` rejects a name in it. */

@@ -158,7 +158,9 @@ static void code_node(struct codec *c, struct record_node *node)
 		return;
 	for (size_t i = 0; i < node->managers.n; i++)
 		BYTES(c, node->managers.keys[i].b);
-	code_flags(c, 2, (bool *const[]){ &node->obeys_store, &node->nat_seen });
+	code_flags(c, 3,
+		   (bool *const[]){ &node->obeys_store, &node->nat_seen, &node->is_restored });
+	NUMBER(c, node->state_stamp, 8);
 	code_ip(c, &node->known_at.own);
 	code_ip(c, &node->known_at.outer);
 	NUMBER(c, node->tunnel_mtu, 4);

@@ -202,10 +202,24 @@ const struct verb verb_route_list = {
 	.run = run_list,
 };
 
+/* After a restore, the ledger can have an entry for a host that has not come back. We therefore go
+ * by the name that `weftctl route list` shows, which lists the hosts in the ledger's order. */
+static struct access_entry find_open_host(const struct call *call)
+{
+	const Weft__Local__Status *status = client_ask_status(call, 0);
+	struct rows rows = ledger_fetch(call);
+	size_t i = 0;
+
+	FOR_EACH_ENTRY (entry, rows.config)
+		if (entry->kind == ACCESS_HOST && status->ledger_version >= rows.config->changed &&
+		    i < status->n_open_hosts && strcmp(status->open_hosts[i++]->node, call->arg) == 0)
+			return *entry;
+	return read_host(call, &rows);
+}
+
 static enum exit_status run_remove(const struct call *call)
 {
-	struct rows rows = names_host(call) ? ledger_fetch(call) : (struct rows){ 0 };
-	struct access_entry route = names_host(call) ? read_host(call, &rows) : read_prefix(call);
+	struct access_entry route = names_host(call) ? find_open_host(call) : read_prefix(call);
 
 	access_remove(call, &route);
 	if (call->json)

@@ -84,12 +84,17 @@ const struct verb verb_ledger_restore = {
 	.arg = "FILE",
 	.options = { "force" },
 	.summary = "restore the ledger from a backup",
-	.help = "Use this if every copy of the ledger has been lost. FILE is a backup from\n"
-		"'weftctl ledger save', or \"-\" for standard input.\n\n"
-		"On a manager, the command first checks with the other nodes, and never replaces\n"
-		"a newer ledger that one of them has. On a new machine, it creates a cluster from\n"
-		"the backup and prints a command to run on the other nodes, as 'weftctl recover'\n"
-		"does.\n\n"
+	.help = "If the only manager is lost, and you have a backup of its /etc/weft and\n"
+		"/var/lib/weft, you do not need this command. Install Weft on a new machine, put\n"
+		"both directories back, and run 'systemctl restart weftd'. Nothing is lost, and\n"
+		"'weftctl status' there says how the other nodes find it.\n\n"
+		"Without such a backup, run 'weftctl ledger save FILE' on any remaining node, and\n"
+		"this command on a new machine. FILE may be \"-\" for standard input. The machine\n"
+		"becomes the manager, and prints a command to run on the other nodes. Policies,\n"
+		"settings, routes and multicast networks are kept, but WireGuard clients are not.\n"
+		"If the manager was stolen, use 'weftctl recover' instead.\n\n"
+		"On a manager that has lost its ledger, the command first checks with the other\n"
+		"nodes, and never replaces a newer ledger that one of them has.\n\n"
 		"Options:\n"
 		"  --force  Continue even if some nodes do not answer. If one of them has a newer\n"
 		"           ledger, the same address can be assigned twice.\n",

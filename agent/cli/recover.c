@@ -68,21 +68,51 @@ static void leave_old_cluster(struct enrolment *e)
 	enrol_set(e, "WEFT_STORE", "");
 }
 
+/* A thief may have added any entry, so none outlives a stolen manager. If the manager was only
+ * lost, we drop what depended on that machine. That includes all clients, whose addresses are in
+ * blocks that the new cluster gives to whichever node asks first. */
+static bool is_inherited(const struct ledger_config *old, const struct access_entry *entry,
+			 bool may_be_stolen)
+{
+	if (may_be_stolen || entry->kind == ACCESS_CLIENT)
+		return false;
+	return entry->kind != ACCESS_HOST || !access_has_node(entry, &old->leader);
+}
+
+/* Encodes the old ledger without the access entries that are not inherited, and lists those. */
+static struct bytes pack_predecessor(const struct call *call, struct feed old, bool may_be_stolen)
+{
+	struct ledger_config kept = *old.rows.config, dropped = { 0 };
+	struct access_entry *keeps = arena_array(call->arena, kept.n_access, sizeof(*keeps));
+	struct access_entry *drops = arena_array(call->arena, kept.n_access, sizeof(*drops));
+
+	kept.n_access = 0;
+	FOR_EACH_ENTRY (entry, old.rows.config)
+		if (is_inherited(old.rows.config, entry, may_be_stolen))
+			keeps[kept.n_access++] = *entry;
+		else
+			drops[dropped.n_access++] = *entry;
+	kept.access = keeps;
+	dropped.access = drops;
+	ledger_print_access(&dropped,
+			    "These are not carried over. Add them again if you still need them:");
+	old.rows.config = &kept;
+	return packed_ledger_encode(&old, call->arena);
+}
+
 enum exit_status recover_from(const struct call *call, struct enrolment *e, struct bytes saved,
 			      const char *address)
 {
-	const struct ledger_config *old = ledger_decode(call, saved, "the ledger").rows.config;
-	struct prefix range = old->range;
+	struct feed old = ledger_decode(call, saved, "the ledger");
+	struct prefix range = old.rows.config->range;
 	struct join_token token = token_draw();
 	cJSON *json = call->json ? cJSON_CreateObject() : NULL;
 	struct call started = *call;
 	enum exit_status status;
 
-	ledger_print_access(old,
-			    "These are not carried over. Add them again if you still need them:");
+	e->admission.predecessor = pack_predecessor(call, old, call->verb == &verb_recover);
 	leave_old_cluster(e);
 	enrol_set(e, "WEFT_RANGE", text_prefix(TEXT_BUF(PREFIX), range.ip, range.len));
-	e->admission.predecessor = saved;
 	e->admission.first_token = token_row(call, &token);
 	e->admission.first_token.terms = enrol_terms(e);
 	enrol_create(e);
@@ -136,7 +166,7 @@ const struct verb verb_recover = {
 	.name = "recover",
 	.arg = "[ADDRESS] [TOKEN]",
 	.options = { "yes" },
-	.summary = "regain control if a manager is stolen or all are lost",
+	.summary = "regain control if a manager is stolen",
 	.help = "First run this without arguments on the node that should become the new manager.\n"
 		"The other nodes must be able to reach that node. The command asks you to confirm\n"
 		"the cluster's settings and policies, and then prints a second command, with an\n"
@@ -145,6 +175,8 @@ const struct verb verb_recover = {
 		"nodes on which you do not run the second command are shut out.\n\n"
 		"Running pods keep their addresses. However, pods on a recovered node cannot\n"
 		"reach those on a node that you have not recovered yet.\n\n"
+		"All clients, routes and multicast networks are dropped. If your manager was lost\n"
+		"rather than stolen, see 'weftctl help ledger restore' instead.\n\n"
 		"Options:\n"
 		"  --yes  Do not ask for confirmation.\n",
 	.run = run_recover,

@@ -78,7 +78,8 @@ void bootstrap_waiting_for(const struct leader_ctx *ctx, char text[static TEXT_L
 
 /* `weftctl recover` replaces a compromised cluster with a new one, which inherits only the settings
  * that the operator has confirmed. No keys or counters are carried over, so nothing that an
- * attacker has signed remains valid. */
+ * attacker has signed remains valid. weftctl has already removed the access entries that must not
+ * be inherited. */
 static void inherit_settings(struct ledger_config *config, const struct ledger_config *old)
 {
 	struct prefix48 prefix6 = ledger_prefix6(&(struct ledger){ .config = *old });
@@ -88,6 +89,10 @@ static void inherit_settings(struct ledger_config *config, const struct ledger_c
 	config->encrypt = old->encrypt;
 	config->policies = old->policies;
 	config->policies_in = 1;
+	config->flows = old->flows;
+	config->flows_in = old->flows ? 1 : 0;
+	config->access = old->access;
+	config->n_access = old->n_access;
 }
 
 static void create_cluster(struct leader_ctx *ctx, const char *why)

@@ -54,6 +54,10 @@ class TestLedgerInFile:
         old = save(n2)
         load_policies([n2], [DB_ONLY])
         n2.weftctl("route", "add", LAN, "via", "n1", "--namespace=shop")
+        n2.weftctl("multicast", "on", "--namespace=shop")
+        for host in ("n1", "n2"):
+            n2.weftctl("route", "add", host, "--namespace=shop")
+        n2.weftctl("set", "flows", "on")
         n2.weftctl("set", "encrypt", "all", "--force")
         return {"old": old, "new": save(n2)}
 
@@ -86,13 +90,23 @@ class TestLedgerInFile:
             node.install(f"WEFT_NODE_IP={node.address}")
         Path(n1.root(FILE)).write_bytes(saved["new"])
         done = n1.weftctl(*RESTORE, check=False)
-        assert f"route {LAN}" in done.stderr, "a route is dropped without a word"
+        assert "route to a host" in done.stderr, "the lost host's route is dropped without a word"
         n1.agent.restart("--conf", CONF, ready=False)
         wait_encrypt_rule([n1], "all")
         n1.weftctl("set", "encrypt", "auto")  # Pods must start on a kernel without WireGuard, too.
         n2.enrol(*done.stdout.splitlines()[-1].split()[1:])
         assert_db_only_is_enforced(n2)
         assert n2.agent.status()["range"] == "10.64.0.0/16"
+
+    def test_routes_multicast_and_settings_are_back(self, cluster):
+        n1 = cluster.nodes[0]
+        status = n1.agent.status()
+        assert [route["prefix"] for route in status["routes"]] == [LAN]
+        assert [one["scope"] for one in status["multicast"]] == ["namespace shop"]
+        assert n1.weftctl_json("set")["flows"] == "on"
+        host, = status["open_hosts"]
+        n1.weftctl("route", "remove", host["node"])
+        assert n1.agent.status()["open_hosts"] == []
 
 
 @pytest.mark.slow

@@ -57,6 +57,7 @@ struct node {
 	uint32_t key_stage;  /* of rotations (faults.c) */
 	uint64_t incarnation;
 	struct disk disk;
+	uint32_t n_restores; /* from a backup of its files, which the agent notices */
 
 	struct { /* a copy of it; incarnation 0: none */
 		uint64_t incarnation;

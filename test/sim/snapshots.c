@@ -8,6 +8,7 @@
 #include "inspect.h"
 #include "leader_faults.h"
 #include "network.h"
+#include "owner.h"
 #include "script.h"
 
 enum { SPARE = 4, AGE_MS = 120000 };
@@ -232,7 +233,56 @@ static void tell_backup_taken_among_many(struct world *world)
 	expect_grant(world, 2);
 }
 
+/* Most members are not the leader's neighbours, so it has to dial them. */
+static void tell_files_restored(struct world *world)
+{
+	struct node *leader = nth(world, 1);
+
+	start_all(world);
+	pass(world, 60000);
+	node_snapshot(world, leader);
+	host_off(world, 30);
+	expect_grant(world, 2);
+	host_off(world, 1);
+	node_put_back(world, leader);
+	leader->n_restores++;
+	host_on(world, 1);
+	pass(world, 90000);
+	expect(world, !core_ready(leader->core), "n1 gives addresses before it has heard n30");
+	host_on(world, 30);
+	expect_serves(world, 1, 30000);
+	expect_grant(world, 3);
+}
+
+/* The agent cannot tell a snapshot of the whole disk from a reboot. */
+static void tell_snapshot_moved(struct world *world)
+{
+	struct node *leader = nth(world, 1);
+
+	start_all(world);
+	for (uint32_t n = 2; n <= 3; n++) {
+		owner_set_role(world, nth(world, n), false);
+		pass(world, 2000);
+	}
+	node_snapshot(world, leader);
+	set_for_all(world, SETTING_MAX_BLOCKS, 20);
+	pass(world, 5000);
+	host_off(world, 1);
+	node_put_back(world, leader);
+	node_move(world, leader, net_first_ip(world->n_nodes + 1));
+	cut_node(world, 1);
+	host_on(world, 1);
+	pass(world, 60000);
+	net_mend_all(world);
+	pass(world, 60000);
+	expect(world, ledger_max_blocks(&leader->core->node.view) == 20, "the last change is lost");
+	expect_grant(world, 2);
+}
+
 const struct story snapshots[] = {
+	{ "a-leader-from-a-backup", "it waits for every member", 30, tell_files_restored },
+	{ "a-snapshot-at-a-new-address", "the leader writes nothing by itself while it is alone", 3,
+	  tell_snapshot_moved },
 	{ "an-old-disk", "its block is another node's by now", 4, tell_disk_restored },
 	{ "a-snapshot-with-memory", "the same, once it has heard a member", 4,
 	  tell_memory_restored },

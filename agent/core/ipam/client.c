@@ -298,6 +298,10 @@ static bool is_attach_due(struct ipam_ctx *ctx)
 	 * have yet. */
 	if (!ctx->node->underlay.have || !instant_reached(ctx->out->now, ctx->commands.attach_at))
 		return false;
+	/* A leader with a new address may be running from an old snapshot of its disk. Recording
+	 * that address before it has heard a member would then fork the ledger. */
+	if (node_has_moved(ctx->node) && ledger_is_leader(ctx->view, &ctx->settings->uid))
+		return false;
 	return ctx->commands.check_holds || is_row_outdated(ctx);
 }
 

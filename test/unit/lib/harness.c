@@ -281,6 +281,7 @@ void harness_was_member(struct harness *h)
 	record.node.range = h->settings.range;
 	record.node.block_len = BLOCK_LEN;
 	record.node.tunnel_mtu = 1450;
+	record.node.known_at.own = ip_from4(0xc0000200 + SELF);
 	harness_step(h, (struct event){ .type = EVENT_SAVED, .saved = &record });
 }
 

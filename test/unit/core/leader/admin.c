@@ -160,6 +160,27 @@ TEST(a_restore_needs_a_true_and_newest_ledger)
 	harness_done(&h);
 }
 
+TEST(a_refused_restore_does_not_take_effect_later)
+{
+	struct feed saved;
+	struct harness h;
+
+	harness_init_alone(&h);
+	harness_start(&h);
+	harness_join(&h, 6);
+	ledger_copy(&h.ledger, core_inspect_view(h.core));
+	ledger_feed_next(&h.ledger, 0, 0, SIZE_MAX, &h.saved_arena, &saved);
+	h.settings.init = false;
+	harness_restart(&h);
+	CHECK_INT(restore(&h, &saved, false), ANSWER_FAILED);
+	harness_wait(&h, 60000);
+	CHECK(!ledger_writer_is_active(h.core->node.writer));
+	CHECK_INT(restore(&h, &saved, true), ANSWER_OK);
+	harness_wait(&h, 1000);
+	CHECK_INT(harness_set(&h, SETTING_MAX_BLOCKS, 3), ANSWER_OK);
+	harness_done(&h);
+}
+
 TEST(older_policies_replace_none)
 {
 	struct harness h;

@@ -264,8 +264,8 @@ static void accept_offer(struct enrolment *e, const struct join_offer *offer)
 	e->admission.managers = join_managers_decode(&offer->managers);
 }
 
-/* Suggests promoting a second manager. If a cluster loses its only manager, `weftctl recover` has
- * to be run on every node. */
+/* Suggests promoting a second manager. If a cluster loses its only manager and has no backup of it,
+ * `weftctl recover` has to be run on every node. */
 static void advise_second_manager(const struct call *call)
 {
 	const Weft__Local__Status *status =

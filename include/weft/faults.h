@@ -335,7 +335,8 @@ enum fault_level {
 	  "it starts no pods, serves no clients and makes no changes to the cluster", \
 	  "if the other nodes joined by a DNS name, point it at this machine. Otherwise run " \
 	  "'weftctl join {detail}' on each of them. If the missing nodes are gone for good, or " \
-	  "there are none, run 'weftctl leader move --force' here")
+	  "there are none, run 'weftctl leader move --force' here", \
+	  "this does not happen in Kubernetes, where the ledger is in the API server")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

@@ -83,5 +83,6 @@ void report_leader(struct status_ctx *ctx, Weft__Local__Status *report)
 	if (rival && rival->standing != STANDING_STRANGER &&
 	    !trust_follows_term(ctx->replica, rival))
 		ret->advice = warn_of_rival(ctx, rival);
-	report_warn(ctx, report, FAULT_LEADER, ret->advice);
+	if (!ctx->node->is_restored) /* report_moved.c explains that */
+		report_warn(ctx, report, FAULT_LEADER, ret->advice);
 }

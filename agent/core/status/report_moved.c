@@ -66,6 +66,7 @@ void report_moved_unseen(struct status_ctx *ctx, Weft__Local__Status *report)
 	verdict->next = out_text(ctx->out,
 				 "if this machine's public address is no longer %s, point its DNS "
 				 "name at the new one, or run 'weftctl join " PUBLIC_ADDRESS
-				 "' on each other node. Otherwise: %s",
-				 report_text_ip(ctx, ctx->node->known_at.outer), verdict->next);
+				 "' on each other node%s%s",
+				 report_text_ip(ctx, ctx->node->known_at.outer),
+				 *verdict->next ? ". If not: " : "", verdict->next);
 }

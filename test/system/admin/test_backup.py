@@ -3,35 +3,17 @@
 docs/operate/managers.md. The backup is from before any other node joined. Like homes, the other
 nodes accept no connections, and have joined by name."""
 
-import pathlib
-
 import pytest
 
 from wefttest import Cluster, doctors
-from wefttest.layout import CONF
 from wefttest.ledger import DB_ONLY, assert_db_only_is_enforced
-from wefttest.new_address import accept_no_connections, point_name
+from wefttest.new_address import accept_no_connections, back_up, point_name, restore
 from wefttest.policies import load_policies
 from wefttest.traffic import Dial, wait_open
 
 pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.15)]
 
 LAN = "192.168.1.0/24"
-
-
-def back_up(node):
-    """The rig keeps the settings and the secret in /var/lib too."""
-    node.run("tar", "-C/", "-cf", "/tmp/backup.tar", "--warning=no-file-changed", "var/lib",
-             check=False)
-    return pathlib.Path(node.root("/tmp/backup.tar")).read_bytes()
-
-
-def restore(cluster, backup):
-    node = cluster.add_node(len(cluster.nodes) + 1)
-    pathlib.Path(node.root("/tmp/backup.tar")).write_bytes(backup)
-    node.run("tar", "-C/", "-xf", "/tmp/backup.tar")
-    node.agent.restart("--conf", CONF, ready=False)
-    return node
 
 
 def settings_of(node):
@@ -66,18 +48,18 @@ def test_restored_manager_waits_for_the_other_nodes(cluster, screen):
     cluster.settings = settings_of(n1)
     n3.agent.wait_status(lambda _: settings_of(n3) == cluster.settings, "the last change")
     cluster.power_off(n1)
-    new = restore(cluster, cluster.backup)
+    new = restore(cluster.add_node(4), cluster.backup)
     status = new.agent.wait_status(lambda status: status["uptime_ms"] > 25000, "25 s alone")
     assert (status["state"], status["code"]) == ("waiting", "restored")
     assert "restored" in new.weftctl_refusal("token")
-    screen(status["verdict"]["next"])
+    screen(status["faults"][0]["next"])
 
 
 def test_one_node_with_an_old_ledger_is_not_enough(cluster):
     _, n2, _, new = cluster.nodes
     point_name(n2, new.address)
     n2.agent.restart(ready=False)
-    new.agent.wait_status(lambda status: "n3" in status["verdict"]["why"], "the name of n3")
+    new.agent.wait_status(lambda status: "n3 may have" in str(status["faults"]), "the name of n3")
     new.agent.restart(ready=False)
     status = new.agent.wait_status(lambda status: status["uptime_ms"] > 25000, "25 s with n2")
     assert (status["state"], status["code"], status["connections_up"]) == ("waiting", "restored", 1)
@@ -104,9 +86,8 @@ def test_reboot_is_no_restore(cluster):
 
 def test_operator_ends_the_wait_for_a_node_that_is_gone(cluster):
     _, n2, _, old = cluster.nodes
-    backup = back_up(old)
     cluster.power_off(old)
-    new = restore(cluster, backup)
+    new = restore(cluster.add_node(5), cluster.backup)
     n2.weftctl("join", new.address, "--wait=15")
     new.agent.wait_code("restored")
     new.weftctl("leader", "move", "--force")

@@ -102,7 +102,7 @@ class TestLedgerInFile:
         n1 = cluster.nodes[0]
         status = n1.agent.status()
         assert [route["prefix"] for route in status["routes"]] == [LAN]
-        assert [one["scope"] for one in status["multicast"]] == ["namespace shop"]
+        assert [one["scope"] for one in status["multicast"]] == ["namespace/shop"]
         assert n1.weftctl_json("set")["flows"] == "on"
         host, = status["open_hosts"]
         n1.weftctl("route", "remove", host["node"])

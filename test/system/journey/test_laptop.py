@@ -23,7 +23,7 @@ pytestmark = [pytest.mark.story, pytest.mark.time_limit(3000),
               pytest.mark.slow if guest.host_has("wireguard") else pytest.mark.search("variants"),
               pytest.mark.kernel("wireguard"), pytest.mark.shares("laptop")]
 
-CLOUD, NAS = "203.0.113.10", "192.168.1.5"
+CLOUD, CLOUD_NAME, NAS = "203.0.113.10", "cloud.example.com", "192.168.1.5"
 MACHINES = {
     "cloud": (CLOUD, STATIC_ADDRESS + UFW),
     "home1": ("192.168.1.11", STATIC_ADDRESS + UFW),
@@ -67,12 +67,14 @@ def readable(lan):
 def hosts(package, lan, readable):
     made = [DebianHost(lan, name, debian.root(package)) for name in MACHINES]
     steps.on_each(made, lambda host: host.set_up(*MACHINES[host.name]))
+    for host in made[1:]:
+        host.type(f"echo {CLOUD} {CLOUD_NAME} >>/etc/hosts")
     for node in made[:3]:
         node.put(package, "weft.deb")
     steps.on_each(made[:3], steps.install)
     token = made[0].type(tutorial("weftctl init")).split()[-1]
     for home in made[1:3]:
-        print(home.type(tutorial("weftctl join", PUBLIC_ADDRESS=CLOUD, TOKEN=token)))
+        print(home.type(tutorial("weftctl join", CLOUD_NAME=CLOUD_NAME, TOKEN=token)))
     return made
 
 
@@ -114,7 +116,7 @@ def test_one_home_queries_the_database_in_the_other(hosts):
 def test_laptop_reaches_the_database_and_the_nas(hosts):
     cloud, _, _, laptop = hosts
     cloud.type(tutorial("weftctl route add"))
-    cloud.type(tutorial("weftctl client add", PUBLIC_ADDRESS=CLOUD))
+    cloud.type(tutorial("weftctl client add", CLOUD_NAME=CLOUD_NAME))
     laptop.put(cloud.path("weft.conf"), "/etc/wireguard/weft.conf")
     laptop.type(tutorial("systemctl enable"))
     assert_laptop_works(laptop)

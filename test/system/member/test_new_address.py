@@ -46,7 +46,7 @@ def test_node_that_has_moved_prints_the_command(cluster, screen):
     cluster.power_on(n1)
     give_address(n1, SECOND)
     n1.agent.restart(ready=False)
-    screen(n1.agent.wait_code("moved")["verdict"]["next"])
+    screen(n1.agent.wait_fault("moved")["next"])
 
 
 def test_homes_are_not_told_to_recover(cluster, screen):
@@ -61,7 +61,7 @@ def test_address_of_another_cluster_is_refused(cluster, with_token):
     before = doctors.read(n2, CONF)
     assert "refuses" in n2.weftctl_refusal("join", n4.address, *[cluster.token] * with_token)
     assert doctors.read(n2, CONF) == before
-    n2.agent.wait_status(lambda status: n4.address not in str(status["variables"]), "no trace")
+    n2.agent.wait_status(lambda status: n4.address not in str(status["targets"]), "no trace")
 
 
 def test_address_that_does_not_answer_is_refused(cluster):
@@ -73,7 +73,7 @@ def test_address_that_does_not_answer_is_refused(cluster):
 
 def test_printed_command_replaces_only_the_old_address(cluster):
     n1, n2, _, _ = cluster.nodes
-    command = n1.agent.wait_code("moved")["verdict"]["next"].split("'")[1].split()
+    command = n1.agent.wait_fault("moved")["next"].split("'")[1].split()
     assert n2.weftctl_json(*command[1:], "--wait=15")["changed"]
     assert peers_of(n2) == f"{SPARE},{SECOND}"
     assert "moved" not in n1.agent.fault_codes()

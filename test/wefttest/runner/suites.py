@@ -38,6 +38,7 @@ SLOW_NEEDS = {
     "journey": [("compose tarball",), ("podman", "test/tools/build-runtimes")],
     "kube": [KUBERNETES, ("compose",)],
     "leader": [("etcd",)],
+    "lines": [("wireguard",)],
     "lint": [("metrics",)],
     "model": [("model",)],
     "package": [("deb cross tarball lintian podman",)],

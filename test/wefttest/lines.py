@@ -17,9 +17,10 @@ import itertools
 import subprocess
 import time
 
-from wefttest import Cluster, NotYet, step, traffic, wait_until
+from wefttest import Cluster, NotYet, Skip, step, traffic, wait_until
 from wefttest.cluster import Underlay
 from wefttest.layout import TOOLS
+from wefttest.place import has_ipv6
 from wefttest.vm import encrypted
 
 ETHERNET, PPPOE = 1500, 1492
@@ -112,14 +113,15 @@ class Site:
         mtu = self.kind.mtu
         self.above.ip(f"""link add {self.name} up mtu {mtu} type veth peer name wan mtu {mtu} \
                               netns {self.name}
-                          addr add {self.far_end}/32 dev {self.name}
-                          addr add {UPSTREAM6}/64 dev {self.name} nodad""")
+                          addr add {self.far_end}/32 dev {self.name}""")
         self.router.ip(f"""link set wan up
-                           addr add {DOWNSTREAM6}/64 dev wan nodad
                            link add lan up type bridge mcast_snooping 0
-                           addr add {self.gateway}/{24 if self.has_nat else 28} dev lan
-                           addr add {UPSTREAM6}/64 dev lan nodad
-                           route add default via {UPSTREAM6} dev wan""")
+                           addr add {self.gateway}/{24 if self.has_nat else 28} dev lan""")
+        if has_ipv6():
+            self.above.ip(f"addr add {UPSTREAM6}/64 dev {self.name} nodad")
+            self.router.ip(f"""addr add {DOWNSTREAM6}/64 dev wan nodad
+                               addr add {UPSTREAM6}/64 dev lan nodad
+                               route add default via {UPSTREAM6} dev wan""")
         verdict = "drop" if self.kind.drops_fragments else ""
         rules = "".join(f"{match} counter name fragments {verdict};" for match in FRAGMENTS)
         self.above.nft(f"table netdev {self.name} {{ counter fragments {{}}\n" + "".join(
@@ -154,6 +156,8 @@ class Site:
     def plug(self, node):
         self.router.ip(f"link add {node.name} up master lan type veth peer name eth0 "
                        f"address {node.macs[0]} netns {node.holder.pid}")
+        if self.kind.ipv6:
+            node.sysctl("net/ipv6/conf/eth0/disable_ipv6", 0)
         node.ip("link set eth0 up")
         self.configure(node)
 
@@ -247,18 +251,21 @@ class Lines(Cluster):
     def add_router(self, name):
         router = self.underlay.add_netns(name)
         router.network_only().run("sh", "-ec", """cd /proc/sys/net
-            echo 1 | tee ipv4/ip_forward ipv6/conf/all/forwarding
-            echo 0 | tee ipv4/conf/all/rp_filter ipv4/conf/default/rp_filter \
-                         ipv6/conf/default/accept_dad""")
+            echo 1 >ipv4/ip_forward
+            echo 0 | tee ipv4/conf/all/rp_filter ipv4/conf/default/rp_filter
+            [ -d ipv6 ] || exit 0
+            echo 1 >ipv6/conf/all/forwarding
+            echo 0 | tee ipv6/conf/all/disable_ipv6 ipv6/conf/default/accept_dad""")
         return router
 
     def make_underlay(self):
         self.underlay = Underlay("underlay", self.tag, self.tools)
         self.router = self.add_router("internet")
-        self.router.ip(f"""link set lo up
-                           addr add {GLOBAL}::1 dev lo
-                           route add blackhole 0.0.0.0/0
-                           route add blackhole ::/0""")
+        self.router.ip("link set lo up\nroute add blackhole 0.0.0.0/0")
+        if has_ipv6():
+            self.router.ip(f"addr add {GLOBAL}::1 dev lo\nroute add blackhole ::/0")
+        elif any(kind.ipv6 for kind in self.kinds):
+            raise Skip("this kernel has no IPv6")
         numbers, carriers = itertools.count(len(self.kinds) + 1), {"": None}
         for number, kind in enumerate(self.kinds, 1):
             if kind.carrier not in carriers:
@@ -296,9 +303,10 @@ class Lines(Cluster):
         first = self.nodes[0]
         if node.site is first.site:
             usual = first.address
+        elif node.site.kind.ipv4 and first.site.kind.ipv4:
+            usual = first.site.public
         else:
-            usual = first.site.public if first.site.kind.ipv4 and node.site.kind.ipv4 else (
-                first.address6)
+            usual = first.address6
         node.enrol("join", address or usual, self.token)
 
     def point(self, name, *addresses):

@@ -6,7 +6,7 @@ import itertools
 
 import pytest
 
-from wefttest.public import Internet
+from wefttest.lines import Cloud, Home, Lines
 from wefttest.vm import encrypted
 
 pytestmark = [pytest.mark.slow, pytest.mark.time_limit(900), pytest.mark.kernel("wireguard")]
@@ -18,10 +18,9 @@ def assert_all_answer(cluster):
 
 
 def test_nothing_is_readable_from_the_first_packet_on():
-    with Internet(3, start=False) as cluster:
+    with Lines(Cloud(), Cloud(), Home(), start=False) as cluster:
         n1, n2, n3 = cluster.nodes
-        cluster.connect()
-        with encrypted.nothing_readable(cluster.router):
+        with encrypted.nothing_readable(cluster.router, card="any"):
             n1.enrol("init")
             for node in (n2, n3):
                 node.enrol(*n1.invitation())

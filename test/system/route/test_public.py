@@ -8,7 +8,7 @@ import pytest
 
 from wefttest import Cluster, traffic, wait_until
 from wefttest.layout import CONF
-from wefttest.public import Internet
+from wefttest.lines import Cloud, Lines
 from wefttest.vm import encrypted
 
 
@@ -21,16 +21,15 @@ def enrol_without_wireguard(node, *argv):
 
 
 def test_pair_fails_closed_and_status_names_the_way_out():
-    with Internet(2, start=False) as cluster:
+    with Lines(Cloud(), Cloud(), start=False) as cluster:
         n1, n2 = cluster.nodes
-        cluster.connect()
-        with encrypted.nothing_readable(cluster.router):
+        with encrypted.nothing_readable(cluster.router, card="any"):
             enrol_without_wireguard(n1, "init")
             enrol_without_wireguard(n2, *n1.invitation())
             hint = n2.agent.wait_status(lambda status: n1.address in status["faults"][0]["next"],
                                         "the hint to name n1")["faults"][0]["next"]
             assert n2.run("ping", "-c1", "-w1", n1.overlay_address(), check=False).returncode
-        with encrypted.Tcpdump(cluster.router) as tcpdump:
+        with encrypted.Tcpdump(cluster.router, card="any") as tcpdump:
             for node in cluster.nodes:
                 node.run("tee", "-a", CONF, stdin="\n" + re.search(r"echo (\S+)", hint)[1])
                 node.agent.restart()

@@ -105,8 +105,8 @@ class Tcpdump(contextlib.AbstractContextManager):
 
 
 @contextlib.contextmanager
-def nothing_readable(node, match=READABLE):
-    with Tcpdump(node, match) as tcpdump:
+def nothing_readable(node, match=READABLE, card="eth0"):
+    with Tcpdump(node, match, card) as tcpdump:
         yield
         tcpdump.assert_empty()
 

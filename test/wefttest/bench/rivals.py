@@ -95,23 +95,30 @@ def nebula(rig):
     yield vpn_paths(*pair, tuple(agents))
 
 
-@contextlib.contextmanager
-def tailscale(rig):
-    """The coordination server's time does not count, since users do not run it."""
-    programs = built(cache.tailscale(), "--tailscale")
-    first, second = pair = rig.add_pair()
+def start_tailscale(rig, nodes):
+    """The first node also runs the servers. Returns the command, and the ids of the daemons."""
+    programs, first = built(cache.tailscale(), "--tailscale"), nodes[0]
     command, agents = f"{programs}/tailscale", []
     start(rig, first, f"{programs}/control", first.address)
-    for node in pair:
+    for node in nodes:
         require_tun(node)
+        # The port is that of its package. With a random one, it tells a wrong one for IPv6.
         agents.append(start(rig, node, f"{programs}/tailscaled", "--statedir=/run/tailscale",
-                            "--state=mem:", "--no-logs-no-support"))
+                            "--state=mem:", "--no-logs-no-support", "--port=41641"))
         # The nodes share this machine's /etc/resolv.conf.
         wait_success(node, command, "up", f"--login-server=http://{first.address}",
                      "--accept-dns=false")
+    return command, tuple(agents)
+
+
+@contextlib.contextmanager
+def tailscale(rig):
+    """The coordination server's time does not count, since users do not run it."""
+    first, second = pair = rig.add_pair()
+    command, agents = start_tailscale(rig, pair)
     address = second.run(command, "ip", "-4").strip()
     wait_success(first, command, "ping", "--until-direct", address)
-    yield {ACROSS: node_path(first, second, address, tuple(agents))}
+    yield {ACROSS: node_path(first, second, address, agents)}
 
 
 def add_flannel_pod(node, name, programs):

@@ -81,7 +81,7 @@ def main(argv):
     parser.add_argument("--neighbours", action="store_true",
                         help="also MetalLB and Istio's CNI plugin")
     parser.add_argument("--tailscale", action="store_true",
-                        help="also Tailscale, for test/bench/dataplane")
+                        help="also Tailscale, for test/bench/dataplane and test/system/lines")
     options = parser.parse_args(argv)
     begun = time.monotonic()
 

@@ -55,7 +55,7 @@ SEARCHES = {
               ("kube", "test/tools/build-kube --tailscale")],
     "conformance": [("kube", "test/tools/build-kube --suites")],
     "builds": [("deb cross tarball",)],
-    "variants": [("vm deb cross",), ("kube", "test/tools/build-kube --neighbours",
+    "variants": [("vm deb cross",), ("kube", "test/tools/build-kube --neighbours --tailscale",
                                      "test/tools/build-runtimes --only multus")],
     "vagrant": [("vm vagrant",)],
 }

@@ -338,7 +338,7 @@ def link_bytes(place, link):
 def bytes_per_second(*counts, seconds):
     """On the busiest line. Each of `counts` is a function such as Site.line_bytes."""
     before, begun = [count() for count in counts], time.monotonic()
-    time.sleep(seconds)
+    time.sleep(seconds)  # weft-tidy: the interval that is measured
     most = max(count() - old for count, old in zip(counts, before))
     return round(most / (time.monotonic() - begun))
 
@@ -376,6 +376,18 @@ def wait_all_answer(pods):
 def wait_well(nodes):
     for node in nodes:
         node.agent.wait_code("well")
+
+
+def assert_stay_well(nodes):
+    """Some faults are named only after half a minute, such as that nobody can dial a node."""
+    def has_lasted():
+        for node in nodes:
+            status = node.agent.status()
+            assert status["code"] == "well", f"{node.name}: {status['faults'] + status['warnings']}"
+        return time.monotonic() > end
+    wait_well(nodes)
+    end = time.monotonic() + 40
+    wait_until(has_lasted, 90, "the end of the watch", poll_s=2)
 
 
 def endpoint_of(node, peer):

@@ -97,4 +97,4 @@ def test_smaller_line_that_drops_fragments_carries_traffic(net, pods):
 
 
 def test_smaller_line_is_no_fault(net):
-    lines.wait_well(net.nodes)
+    lines.assert_stay_well(net.nodes)

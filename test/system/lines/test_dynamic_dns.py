@@ -52,4 +52,4 @@ def test_all_pairs_return_after_a_new_address(net, pods):
     router.nft("delete table ip slow")
     net.point(NAME, n1.site.public)
     lines.wait_all_answer(pods)
-    lines.wait_well(net.nodes)
+    lines.assert_stay_well(net.nodes)

@@ -50,7 +50,7 @@ class TestDualStack:
         only4, only6 = (node.add_pod("web") for node in net.nodes[3:])
         lines.wait_all_answer([*pods, only4, only6])
         lines.wait_relayed(only4, only6, net.nodes[0])
-        lines.wait_well(net.nodes)
+        lines.assert_stay_well(net.nodes)
 
 
 def test_firewalls_of_homes_are_no_fault_without_ipv4():
@@ -60,4 +60,4 @@ def test_firewalls_of_homes_are_no_fault_without_ipv4():
         pods = net.attach_pods(1)
         lines.wait_all_answer(pods)
         wait_direct_over_ipv6(*pods[1:])
-        lines.wait_well(net.nodes)
+        lines.assert_stay_well(net.nodes)

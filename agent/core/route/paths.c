@@ -159,11 +159,19 @@ enum path_slot paths_find(const struct route_ctx *ctx, const struct peer *peer,
 
 /* ---- MTUs and endpoints for the kernel */
 
+bool paths_cross_internet(const struct route_ctx *ctx, const struct uid *uid)
+{
+	return wg_is_used(ctx, uid) &&
+	       (nat_separates(ctx, uid) || wg_pair_is_public(ctx, wg_find_pair(&ctx->wg, uid)));
+}
+
 /* A relayed WireGuard packet is encapsulated twice, because it travels inside the tunnels to and
  * from the relay. */
 uint32_t paths_mtu(const struct route_ctx *ctx, const struct uid *uid, enum path_kind kind,
 		   uint32_t mtu)
 {
+	if (mtu > PATH_MTU_INTERNET && paths_cross_internet(ctx, uid))
+		mtu = PATH_MTU_INTERNET;
 	if (kind != PATH_KIND_RELAYED || !wg_is_used(ctx, uid))
 		return mtu;
 	if (mtu > wg_device_mtu(ctx))

@@ -160,8 +160,10 @@ enum path_slot paths_find(const struct route_ctx *ctx, const struct peer *peer,
 /* Returns the direct path to an endpoint at which we have seen the peer through a NAT, and adds
  * that path if it is new. */
 enum path_slot paths_learn_endpoint(struct route_ctx *ctx, struct peer *peer, struct endpoint at);
-/* Converts `mtu`, the MTU of a direct path to the peer, into the MTU of a path of this kind. Only
- * relayed WireGuard traffic has extra overhead; in all other cases `mtu` is returned unchanged. */
+/* Whether the packets for this peer may pass lines whose MTU neither node knows. */
+bool paths_cross_internet(const struct route_ctx *ctx, const struct uid *uid);
+/* Converts `mtu`, the MTU that the nodes' interfaces allow, into the MTU of a path of this kind.
+ * That is lower across the internet, and for relayed WireGuard traffic. */
 uint32_t paths_mtu(const struct route_ctx *ctx, const struct uid *uid, enum path_kind kind,
 		   uint32_t mtu);
 /* Returns the largest pod packet that this path should carry, given both nodes' interface MTUs. */

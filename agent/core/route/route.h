@@ -326,7 +326,13 @@ void path_faults_set_cause(struct route_ctx *ctx, struct path_fault cause);
 
 /* ---- paths.c */
 
-enum { PATH_MTU_MIN = 576 }; /* the size that every host must accept (RFC 791 section 3.1) */
+enum {
+	PATH_MTU_MIN = 576, /* the size that every host must accept (RFC 791 section 3.1) */
+	/* Routers fragment WireGuard's packets silently, so no probe finds the MTU of a home's
+	 * line. With WireGuard's headers, this size fits DS-Lite inside PPPoE (1452 bytes) over
+	 * IPv4, and PPPoE (1492) over IPv6. */
+	PATH_MTU_INTERNET = 1392,
+};
 
 /* Indexes into a peer's array of paths. */
 enum path_slot {

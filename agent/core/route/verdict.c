@@ -43,7 +43,9 @@ bool verdict_is_unsettled(const struct route_ctx *ctx, const struct peer *peer)
 	       history_doubts_loss(route) || history_doubts_mtu(route);
 }
 
-static enum path_state state_of(const struct peer *peer)
+/* On a private network, a low MTU is a mistake that the operator can correct. On the internet it is
+ * a property of somebody's line, and there is nothing to do once the route has adapted to it. */
+static enum path_state state_of(const struct route_ctx *ctx, const struct peer *peer)
 {
 	const struct path_history *route = &peer->route;
 
@@ -53,7 +55,7 @@ static enum path_state state_of(const struct peer *peer)
 		return PATH_SILENT;
 	if (!route->sizes.measured && peer->verdict.state == PATH_UNKNOWN)
 		return PATH_UNKNOWN;
-	if (route->sizes.measured && route->sizes.mtu)
+	if (route->sizes.measured && route->sizes.mtu && !paths_cross_internet(ctx, &peer->uid))
 		return PATH_SMALL;
 	if (peer->tcp.is_lost)
 		return PATH_NO_TCP;
@@ -129,7 +131,7 @@ void verdict_update(struct route_ctx *ctx, struct peer *peer, const struct membe
 	 * without a broken path. */
 	if (peer->prober.is_silent ? member->suspicion != NULL : is_loss_decided(&peer->route))
 		verdict->unreachable = 0;
-	verdict->state = state_of(peer);
+	verdict->state = state_of(ctx, peer);
 	verdict->is_lossy = is_lossy(peer, member);
 	verdict->is_faulty = is_faulty(peer);
 	verdict->rtt_us = peer->route.rtt_us;

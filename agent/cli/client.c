@@ -273,6 +273,7 @@ static Weft__Local__StatusAsk status_ask_for(unsigned lists)
 {
 	Weft__Local__StatusAsk ask = WEFT__LOCAL__STATUS_ASK__INIT;
 
+	ask.by_operator = true;
 	ask.peers = (lists & WITH_PEERS) != 0;
 	ask.blocks = (lists & WITH_BLOCKS) != 0;
 	ask.pods = (lists & WITH_PODS) != 0;

@@ -32,6 +32,8 @@ static void dispatch_status(struct core *core, const struct request *request)
 {
 	bool needs_pods = request->status.all_pods || request->status.containers_max > 0;
 
+	if (request->status.by_operator)
+		rest_operator_asks(&core->route);
 	if (!needs_pods || slices_demand(&core->policy, request->client))
 		report_status(&core->status, request);
 }

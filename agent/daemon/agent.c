@@ -56,9 +56,6 @@ static void execute(struct agent *agent, const struct action *action)
 	case ACTION_SEND:
 		agent_conns_send(agent, action->send.conn, action->send.message);
 		break;
-	case ACTION_FIND_TRAFFIC:
-		agent_probes_find_traffic(agent, action->traffic_range);
-		break;
 	case ACTION_TCP_TEST:
 		agent_probes_test_tcp(agent, &action->tcp_test);
 		break;

@@ -425,7 +425,6 @@ void agent_probes_init(struct agent *agent);
 int agent_probes_open_udp(struct agent *agent, struct err *err);
 void agent_probes_test_tcp(struct agent *agent, const struct tcp_test *test);
 void agent_probes_close(struct agent *agent);
-void agent_probes_find_traffic(struct agent *agent, struct prefix range);
 void agent_probes_send(struct agent *agent, const struct datagram *datagram);
 
 /* ebpf.c: attaching the eBPF fast path */

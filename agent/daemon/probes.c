@@ -1,20 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Provides the UDP and TCP sockets with which the core probes the paths to other nodes. A large
- * cluster cannot probe every path, so this file also finds the paths that carry pod traffic, from
- * periodic conntrack dumps. */
+/* Provides the UDP and TCP sockets with which the core probes the paths to other nodes. Idle paths
+ * are hardly probed, so this file also tells the core which paths carry pod traffic. */
 #include "daemon/daemon.h"
 
-#include "io/netlink/netlink.h"
 #include "io/os/tcp_probe.h"
 #include "io/os/udp.h"
 #include "io/ruleset/ruleset.h"
 #include "wire/peer/peer.h"
 
-/* To limit the CPU load, the interval between conntrack dumps is PAUSE_PER_DUMP times the duration
- * of the last dump. The core considers a path busy for only a limited time after a dump, so the
- * interval is capped to renew that information before it expires. */
-enum { PAUSE_PER_DUMP = 30, PAUSE_MAX_MS = 25000 };
-enum { NEW_FLOWS_MS = 1000 };
+enum { TRAFFIC_MS = 1000 };
 
 struct agent_probes {
 	struct udp udp; /* the probe socket; open if config.probe_port is set */
@@ -22,9 +16,7 @@ struct agent_probes {
 	 * is set. */
 	struct udp udp6;
 	struct tcp_probes tcp;
-	struct conntrack_traffic traffic;
-	struct instant dumped_at, may_dump_at;
-	struct loop_timer new_flows;
+	struct loop_timer traffic;
 };
 
 /* Returns a timestamp in microseconds, because the core's millisecond clock is too coarse for
@@ -65,18 +57,18 @@ void agent_probes_test_tcp(struct agent *agent, const struct tcp_test *test)
 	tcp_probes_start(&agent->probes->tcp, test);
 }
 
-static void report_new_flows(void *arg)
+static void report_traffic(void *arg)
 {
 	struct agent *agent = arg;
 	struct bitmap blocks = { 0 };
 
 	if (agent->end != AGENT_RUNNING)
 		return;
-	ruleset_read_new_flows(dataplane_ruleset(agent->kernel), &blocks);
+	ruleset_read_busy_blocks(dataplane_ruleset(agent->kernel), &blocks);
 	if (bitmap_any(&blocks))
 		agent_event(agent, &(struct event){ EVENT_TRAFFIC, .busy_blocks = &blocks });
 	bitmap_done(&blocks);
-	loop_timer_start(&agent->probes->new_flows, NEW_FLOWS_MS);
+	loop_timer_start(&agent->probes->traffic, TRAFFIC_MS);
 }
 
 void agent_probes_init(struct agent *agent)
@@ -87,7 +79,7 @@ void agent_probes_init(struct agent *agent)
 					   .arg = agent };
 	agent->probes->tcp = (struct tcp_probes){ agent->probes->udp.port, on_tcp_tested, agent };
 	tcp_probes_init(&agent->probes->tcp, &agent->loop);
-	loop_timer_init(&agent->loop, &agent->probes->new_flows, report_new_flows, agent);
+	loop_timer_init(&agent->loop, &agent->probes->traffic, report_traffic, agent);
 }
 
 int agent_probes_open_udp(struct agent *agent, struct err *err)
@@ -97,6 +89,7 @@ int agent_probes_open_udp(struct agent *agent, struct err *err)
 	if (udp_open(&agent->probes->udp, &agent->loop, agent->config.nonce & DATAGRAM_COOKIE_MASK,
 		     err) == 0)
 		agent->config.probe_port = agent->probes->udp.port;
+	loop_timer_start_if_idle(&agent->probes->traffic, TRAFFIC_MS);
 	return -err->code;
 }
 
@@ -159,41 +152,4 @@ void agent_probes_send(struct agent *agent, const struct datagram *datagram)
 	sent.remote = endpoint_at(ip_from4(datagram->to_ip), agent->config.probe_port);
 	if (datagram->via == VIA_ROUTE || (sent.ifindex = find_device(agent, datagram->via)) != 0)
 		udp_send(&probes->udp, &sent);
-}
-
-/* ---- finding the paths that carry traffic */
-
-/* Without the module nf_conntrack_netlink, busy paths cannot be found, and the core probes only its
- * random sample of peers. conntrack.c logs the missing module. */
-static void dump_traffic(void *arg)
-{
-	struct agent *agent = arg;
-
-	(void)conntrack_find_traffic(&agent->probes->traffic, &(struct err){ 0 });
-}
-
-static void report_traffic(void *arg)
-{
-	struct agent *agent = arg;
-	struct agent_probes *probes = agent->probes;
-	int64_t pause_ms = PAUSE_PER_DUMP * instant_diff_ms(loop_now(), probes->dumped_at);
-
-	probes->may_dump_at = instant_add_ms(probes->dumped_at,
-					     pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS);
-	agent_event(arg, &(struct event){ EVENT_TRAFFIC, .busy_blocks = &probes->traffic.blocks });
-	bitmap_done(&probes->traffic.blocks);
-}
-
-void agent_probes_find_traffic(struct agent *agent, struct prefix range)
-{
-	struct agent_probes *probes = agent->probes;
-
-	if (agent->config.uses_relays)
-		loop_timer_start_if_idle(&probes->new_flows, NEW_FLOWS_MS);
-	if (!instant_reached(loop_now(), probes->may_dump_at))
-		return;
-	probes->dumped_at = loop_now();
-	probes->may_dump_at = instant_never();
-	probes->traffic = (struct conntrack_traffic){ range, agent->config.probe_port };
-	loop_work(&agent->loop, dump_traffic, report_traffic, agent);
 }

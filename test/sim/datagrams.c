@@ -12,6 +12,7 @@
 #include "node.h"
 #include "plan.h"
 #include "relays.h"
+#include "traffic.h"
 #include "watch.h"
 #include "wire/peer/peer.h"
 #include "wireguard.h"
@@ -27,11 +28,17 @@ struct datagrams *datagrams_new(const struct world *world)
 
 	datagrams->links = xcalloc(n, sizeof(*datagrams->links));
 	datagrams->relays = xcalloc(64 * 64, sizeof(*datagrams->relays));
+	datagrams->busy_blocks = xcalloc(world->n_nodes, sizeof(*datagrams->busy_blocks));
 	return datagrams;
 }
 
-void datagrams_free(struct datagrams *datagrams)
+void datagrams_free(struct world *world)
 {
+	struct datagrams *datagrams = world->datagrams;
+
+	for (uint32_t i = 0; i < world->n_nodes; i++)
+		bitmap_done(&datagrams->busy_blocks[i]);
+	free(datagrams->busy_blocks);
 	free(datagrams->links);
 	free(datagrams->relays);
 	for (size_t i = 0; i < ARRAY_SIZE(datagrams->nexthops); i++)
@@ -136,7 +143,7 @@ static uint16_t segment_size(const struct node *from, const struct node *to, uin
 	return most;
 }
 
-bool datagrams_request(struct world *world, const struct node *client, const struct node *server)
+static bool carries_tcp(struct world *world, const struct node *client, const struct node *server)
 {
 	uint16_t size = segment_size(client, server, segment_size(server, client, FULL));
 	struct packet there = { size, choose_flow(world), .is_tcp = true };
@@ -148,12 +155,22 @@ bool datagrams_request(struct world *world, const struct node *client, const str
 	       relays_follow_route(world, server, client, VIA_ROUTE, &back) != TRANSPORT_NONE;
 }
 
+bool datagrams_request(struct world *world, const struct node *client, const struct node *server)
+{
+	bool works = carries_tcp(world, client, server);
+
+	traffic_note(world, client, server);
+	if (works)
+		traffic_note(world, server, client);
+	return works;
+}
+
 void datagrams_test_tcp(struct world *world, struct node *node, struct tcp_test test)
 {
 	const struct node *to = receiver_of(world, node, test.peer_ip);
 
 	world->datagrams->n_bytes += TCP_TEST_BYTES;
-	test.passed = to && datagrams_request(world, node, to);
+	test.passed = to && carries_tcp(world, node, to);
 	launch(world, node, test.passed ? 50 : test.timeout_ms, &(struct flying){ 1, .tcp = test });
 }
 

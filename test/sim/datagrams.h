@@ -4,6 +4,7 @@
  * Probes as an agent meets them. They follow the sender's routes, pass the real codec, share the
  * cuts of TCP and have faults of their own. A stopped agent finds them in its socket.
  */
+#include "base/bitmap.h"
 #include "core/api/message.h"
 #include "proto/local.pb-c.h"
 #include "wire/peer/peer.h"
@@ -27,10 +28,12 @@ struct datagrams {
 		uint32_t from, to, per_mille;
 		bool and_back, only_large;
 	} loss;
-	struct loss route_taken;  /* a foreign route takes all that the sender routes */
-	uint32_t no_tcp;          /* the node whose TCP is lost in the tunnel, or 0 */
-	uint32_t delay_ms;        /* on top of the latency */
-	uint64_t n_sent, n_bytes; /* bytes on the Ethernet, with those of TCP tests */
+	struct loss route_taken;    /* a foreign route takes all that the sender routes */
+	uint32_t no_tcp;            /* the node whose TCP is lost in the tunnel, or 0 */
+	uint32_t delay_ms;          /* on top of the latency */
+	uint64_t n_sent, n_bytes;   /* bytes on the Ethernet, with those of TCP tests */
+	struct bitmap *busy_blocks; /* owned; for each node, those that it has yet to report */
+	bool is_watched;            /* see traffic_watch_all() */
 	size_t n, cap, first_free;
 	struct flying {
 		size_t len; /* 0: a free slot */
@@ -45,7 +48,7 @@ struct node;
 struct step;
 
 struct datagrams *datagrams_new(const struct world *world);
-void datagrams_free(struct datagrams *datagrams);
+void datagrams_free(struct world *world);
 void datagrams_send(struct world *world, struct node *node, const struct datagram *datagram);
 void datagrams_test_tcp(struct world *world, struct node *node, struct tcp_test test);
 /* `to` gets this datagram at once, in the name of `from`, and with the MAC of `signer`. */
@@ -53,7 +56,8 @@ void datagrams_forge(struct world *world, struct node *signer, const struct node
 		     struct node *to, struct datagram datagram);
 void datagrams_task(struct world *world, const struct task *task);
 
-/* Whether a new TCP connection between their pods carries full segments both ways. */
+/* Whether a new TCP connection between their pods carries full segments both ways. The attempt wakes
+ * the pair. */
 bool datagrams_request(struct world *world, const struct node *client, const struct node *server);
 bool datagrams_loss_applies(struct loss loss, const struct node *from, const struct node *to);
 

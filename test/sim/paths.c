@@ -12,6 +12,7 @@
 #include "network.h"
 #include "random.h"
 #include "script.h"
+#include "traffic.h"
 
 enum { VICTIM = 3, OTHER = 2, LIAR = 4, POLL_MS = 250, FULL = 1450 };
 
@@ -20,6 +21,7 @@ static void start_probing(struct world *world)
 	world->climate.probes = 1;
 	world->same_peers = true;
 	start_all(world);
+	traffic_watch_all(world, true);
 	pass(world, 15000);
 }
 
@@ -293,8 +295,8 @@ static void tell_sample(struct world *world)
 	for (int i = 0; i < 60 && !world->failed; i++) {
 		for (uint32_t n = 1; n <= OTHER; n++)
 			if (!path_of(world, VICTIM, n))
-				peers_wake(&nth(world, VICTIM)->core->route, &nth(world, n)->uid,
-					   0);
+				peers_sample(&nth(world, VICTIM)->core->route, &nth(world, n)->uid,
+					     0);
 		pass(world, 500);
 		expect(world, !nth(world, VICTIM)->core->route.faults.unreachable_from_all,
 		       "two unreachable paths make a node blame itself");

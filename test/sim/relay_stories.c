@@ -8,6 +8,7 @@
 #include "network.h"
 #include "relays.h"
 #include "script.h"
+#include "traffic.h"
 #include "wireguard.h"
 
 enum { POLL_MS = 50, BUSY_MS = 2000, IDLE_MS = 5000 };
@@ -18,6 +19,7 @@ static void start_relaying(struct world *world)
 	world->climate.relays = 1;
 	world->same_peers = true;
 	start_all(world);
+	traffic_watch_all(world, true);
 	pass(world, 15000);
 }
 

@@ -14,6 +14,7 @@
 #include "network.h"
 #include "relays.h"
 #include "script.h"
+#include "traffic.h"
 #include "wireguard.h"
 
 enum { POLL_MS = 50, SETTLE_MS = 30000, NODES_MAX = 8 };
@@ -28,6 +29,7 @@ static struct world *begin_twin(const struct world *world, bool uses_relays, boo
 	if (encrypts)
 		wireguard_begin_for_all(twin);
 	start_all(twin);
+	traffic_watch_all(twin, true);
 	pass(twin, 15000 + (int64_t)(world->options.seed * 7919 % 40000));
 	return twin;
 }

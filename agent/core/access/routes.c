@@ -120,14 +120,14 @@ static void log_choice(struct access_ctx *ctx, const struct access_entry *route,
 			entries_title(TEXT_BUF(ENTRY), route), node_name_of(ctx->node, gateway));
 }
 
-/* In a large cluster, a node probes only a sample of the other nodes, and might not notice that a
- * gateway has failed. If any pod uses the route, add its gateways to our sample. */
+/* Packets for a route's network wake no pair, since their destination is outside the range, and a
+ * standby gets none at all. If any pod uses the route, we therefore keep its gateways awake. */
 static void watch_gateways(struct access_ctx *ctx, const struct access_entry *route, size_t index)
 {
 	bool is_used = index < ctx->want.n_routes && ctx->want.routes[index].pods.n > 0;
 
-	for (size_t i = 0; is_used && peers_are_sampled(ctx->route) && i < route->n_nodes; i++)
-		peers_watch(ctx->route, &route->nodes[i]);
+	for (size_t i = 0; is_used && i < route->n_nodes; i++)
+		peers_wake(ctx->route, &route->nodes[i]);
 }
 
 bool routes_run(struct access_ctx *ctx)

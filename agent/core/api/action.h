@@ -19,10 +19,6 @@ enum action_type {
 	/* Test whether TCP works through the tunnel to a peer. EVENT_TCP_TESTED reports the result.
 	 * No event follows if the test cannot start, for example because too many are running. */
 	ACTION_TCP_TEST,
-	/* Search conntrack for the address blocks with which this node is exchanging traffic, so
-	 * that the core can probe their owners. EVENT_TRAFFIC reports the result. The daemon skips
-	 * the search if the previous one was too recent. */
-	ACTION_FIND_TRAFFIC,
 	ACTION_HANGUP, /* close a connection, after sending queued data for up to `drain_ms` */
 	ACTION_STORE,
 	ACTION_CALL,   /* read or write the ledger or its lease in the API server or etcd */
@@ -407,7 +403,6 @@ struct action {
 		const struct store_call *call;
 		const struct datagram *datagram;
 		struct tcp_test tcp_test;
-		struct prefix traffic_range;
 		const struct attach_pod *wire;
 		struct {
 			uint32_t job;

@@ -39,6 +39,7 @@ struct datagram_probe {
 	 * working path needs their direct link as one leg of its own relayed path. The receiver
 	 * should return to the direct link without the usual wait. */
 	bool needs_direct;
+	bool rouses; /* an operator is looking at the sender's status, so no pair should rest */
 };
 
 struct datagram_answer {

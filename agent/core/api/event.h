@@ -48,7 +48,7 @@ enum event_type {
 	EVENT_ACCESS,       /* the result of setting up clients, routed subnets and multicast */
 	EVENT_MEMBERSHIP,   /* a pod has joined or left a multicast group */
 	EVENT_FLOWS,        /* newly observed connections, for `weftctl flows` */
-	EVENT_TRAFFIC,      /* lists the address blocks with which this node has traffic */
+	EVENT_TRAFFIC,      /* lists the address blocks to which packets have just gone */
 	EVENT_DATAGRAM,     /* a datagram arrived on the probe socket */
 	EVENT_TCP_TESTED,   /* the result of a test TCP connection through the tunnel */
 	EVENT_REFUSED,      /* a network policy dropped a packet; only some drops are reported */
@@ -294,6 +294,7 @@ struct trace_request { /* `weftctl trace` */
 };
 
 struct status_request {
+	bool by_operator; /* from weftctl, and not from one of Weft's programs */
 	/* Which of the long lists to include. */
 	bool with_peers, with_blocks, with_pods, with_holders;
 	bool with_objects; /* the namespaces and policies */

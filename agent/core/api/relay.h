@@ -78,9 +78,6 @@ struct want_relays {
 	/* False just after startup, while the lists below may be incomplete. The kernel's relay
 	 * entries from the previous process must then be kept, or relayed traffic would stop. */
 	bool known;
-	/* In a large cluster, only some paths are probed. If this is set, the kernel reports new
-	 * flows, so that the agent can start probing an idle path when pods begin to use it. */
-	bool notes_flows;
 	size_t n_carried, n_ignored;
 	const struct want_carried *carried;
 	/* The endpoints of paths that we no longer use. Packets from them are dropped, because

@@ -534,6 +534,7 @@ void query_overview_requested(struct diag_ctx *ctx, const struct request *reques
 	const Weft__Local__Query *report;
 	struct query_facts own;
 
+	rest_operator_asks(ctx->route);
 	overview->status = report_gather(
 		ctx->status, &(struct status_request){ .containers_max = asked->containers_max });
 	own = query_own_state(ctx, overview->status);

@@ -25,12 +25,12 @@ static struct query_path query_path_to(const struct diag_ctx *ctx, const struct 
 static void add_paths(struct diag_ctx *ctx, struct query_facts *facts)
 {
 	const struct peers *peers = &ctx->route->peers;
-	struct query_path all[PEERS_AWAKE_MAX];
+	struct query_path all[PEERS_SAMPLE_MAX];
 	size_t n = 0;
 
-	_Static_assert((int)PEERS_AWAKE_MAX == (int)QUERY_PATHS_MAX, "the decoder's bound");
+	_Static_assert((int)PEERS_SAMPLE_MAX == (int)QUERY_PATHS_MAX, "the decoder's bound");
 	for (size_t i = 0; i < peers->n; i++)
-		if (!peers->items[i]->is_resting)
+		if (peers->items[i]->is_sampled)
 			all[n++] = query_path_to(ctx, peers->items[i]);
 	facts->paths = out_alloc(ctx->out, n * sizeof(*facts->paths));
 	for (unsigned state = 1; state <= QUERY_PATH_STATES; state++)
@@ -112,6 +112,7 @@ bool query_own_answer(struct diag_ctx *ctx, const struct query_question *questio
 	if (!row || !node_own_row(ctx->node))
 		return false;
 	if (question->topic == QUERY_OF_STATE) {
+		rest_operator_asks(ctx->route);
 		facts = query_own_state(ctx,
 					report_gather(ctx->status, &(struct status_request){ 0 }));
 	} else if (question->topic == QUERY_OF_EVENTS) {

@@ -175,7 +175,7 @@ static void start_responder(struct route_ctx *ctx, struct conn *conn,
 	struct direction_tests *tests = &ctx->direction_tests;
 	struct path_ends ends;
 
-	if (find_responder(tests, &conn->uid) || tests->n == PEERS_AWAKE_MAX ||
+	if (find_responder(tests, &conn->uid) || tests->n == PEERS_SAMPLE_MAX ||
 	    !path_ends_find(ctx, &conn->uid, &ends) || ends.hash != question->ends) {
 		if (instant_is_never(conn->blocked_since))
 			send_test(ctx, conn,

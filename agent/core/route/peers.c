@@ -2,8 +2,7 @@
 /*
  * The table of peers that this node probes. In a small cluster we probe every peer. In a large one
  * we probe a random sample, plus the peers with traffic and those with a fault. Any other peer
- * either uses its default path and has no entry, or is "resting": it keeps its entry, but is probed
- * only rarely.
+ * either uses its default path and has no entry, or keeps its entry and is probed only rarely.
  */
 #include "core/route/private.h"
 
@@ -15,7 +14,7 @@
 enum {
 	SAMPLED_MS = 40000, /* how long a peer stays in the sample */
 	BUSY_MAX = 112,     /* peers with traffic are added until the sample has this size */
-	PEERS_MAX = PEERS_AWAKE_MAX + 1024,
+	PEERS_MAX = PEERS_SAMPLE_MAX + 1024,
 	NEW_PER_SECOND = 10,
 	RETRY_MS = 1000,
 	FIRST_TCP_SPREAD_MS = 20000,
@@ -34,12 +33,7 @@ bool peers_are_sampled(const struct route_ctx *ctx)
 	return ctx->member->members.n > PEERS_ALL_MAX + 1;
 }
 
-static size_t count_awake(const struct peers *peers)
-{
-	return peers->n - peers->n_resting;
-}
-
-/* Returns the peer's entry, adding a resting one if necessary, or NULL if the table is full. We may
+/* Returns the peer's entry, adding one if necessary, or NULL if the table is full. We may
  * have probed this peer before, and it would treat lower sequence numbers as replays. A new entry
  * therefore starts numbering at the total number of probes that we have sent. */
 static struct peer *find_or_add(struct route_ctx *ctx, const struct uid *uid, int64_t wait_ms)
@@ -59,25 +53,23 @@ static struct peer *find_or_add(struct route_ctx *ctx, const struct uid *uid, in
 	peer->prober.due = route_in_ms(ctx, wait_ms);
 	peer->tcp.due = route_in_ms(ctx, wait_ms + (int64_t)prng_below(&ctx->node->prng,
 								       FIRST_TCP_SPREAD_MS));
-	peer->is_resting = true;
-	peers->n_resting++;
 	peers->due = instant_min(peers->due, peer->prober.due);
 	paths_refresh(ctx, peer);
 	return peer;
 }
 
-struct peer *peers_wake(struct route_ctx *ctx, const struct uid *uid, int64_t wait_ms)
+struct peer *peers_sample(struct route_ctx *ctx, const struct uid *uid, int64_t wait_ms)
 {
 	struct peers *peers = &ctx->peers;
-	bool has_room = count_awake(peers) < PEERS_AWAKE_MAX;
+	bool has_room = peers->n_sampled < PEERS_SAMPLE_MAX;
 	struct peer *peer = has_room ? find_or_add(ctx, uid, wait_ms) : peers_find(peers, uid);
 
 	if (!peer)
 		return NULL;
 	peer->sampled_until = route_in_ms(ctx, SAMPLED_MS);
-	if (peer->is_resting && has_room) {
-		peer->is_resting = false;
-		peers->n_resting--;
+	if (!peer->is_sampled && has_room) {
+		peer->is_sampled = true;
+		peers->n_sampled++;
 		peer->prober.due = instant_min(peer->prober.due, route_in_ms(ctx, wait_ms));
 		peers->due = instant_min(peers->due, peer->prober.due);
 	}
@@ -96,7 +88,7 @@ static void remove_peer(struct route_ctx *ctx, struct peer *peer)
 	size_t at = VEC_LOWER_BOUND(peers->n, i, uid_cmp(&peers->items[i]->uid, &peer->uid) < 0);
 
 	VEC_REMOVE(peers->items, peers->n, at);
-	peers->n_resting -= peer->is_resting;
+	peers->n_sampled -= peer->is_sampled;
 	if (peer_is_relayed(peer))
 		gossip_self_changed(ctx->member);
 	route_member_changed(ctx, &peer->uid);
@@ -148,7 +140,7 @@ void peers_follow_record(struct route_ctx *ctx, const struct uid *uid,
 	}
 	nic = native_routing_nic_of(ctx, uid, body);
 	if (nat_hides_both(ctx, body))
-		peer = peers_wake(ctx, uid, 0);
+		peer = peers_sample(ctx, uid, 0);
 	else if (!mac_is_zero(&nic))
 		peer = find_or_add(ctx, uid, PROBE_FIRST_MS);
 	if (!peer)
@@ -158,6 +150,7 @@ void peers_follow_record(struct route_ctx *ctx, const struct uid *uid,
 	if (peer->nonce != body->nonce)
 		follow_restart(peer);
 	paths_refresh(ctx, peer);
+	probe_stir(ctx, peer);
 	if (peer->chosen == SLOT_NONE)
 		probe_hurry(ctx, peer, PROBE_FIRST_MS);
 }
@@ -241,20 +234,20 @@ void peers_resume(struct route_ctx *ctx, const struct uid *uid, const struct fou
 
 /* ---- choosing the sample of peers to probe */
 
-static bool is_awake(const struct route_ctx *ctx, const struct uid *uid)
+static bool is_sampled(const struct route_ctx *ctx, const struct uid *uid)
 {
 	const struct peer *peer = peers_find(&ctx->peers, uid);
 
-	return peer && !peer->is_resting;
+	return peer && peer->is_sampled;
 }
 
 static void add_to_sample(struct route_ctx *ctx, const struct uid *uid, size_t *n_added)
 {
 	struct path_ends ends;
 
-	if (!is_awake(ctx, uid) && path_ends_find(ctx, uid, &ends))
-		peers_wake(ctx, uid,
-			   PROBE_FIRST_MS + (int64_t)((*n_added)++ / NEW_PER_SECOND) * 1000);
+	if (!is_sampled(ctx, uid) && path_ends_find(ctx, uid, &ends))
+		peers_sample(ctx, uid,
+			     PROBE_FIRST_MS + (int64_t)((*n_added)++ / NEW_PER_SECOND) * 1000);
 }
 
 /* A peer with a faulty path stays in the sample until the path works again, unless the peer itself
@@ -286,16 +279,16 @@ static void draw_sample(struct route_ctx *ctx)
 
 	for (size_t i = ctx->peers.n; i-- > 0;) {
 		struct peer *peer = ctx->peers.items[i];
+		bool is_idle = route_is_past(ctx, peer->busy_until);
 
-		if (!peer->is_resting && stays_in_sample(ctx, peer)) {
-			n_idle += !peer->is_busy;
-			n_healthy += !peer->is_busy && !peer->verdict.is_faulty;
+		if (peer->is_sampled && stays_in_sample(ctx, peer)) {
+			n_idle += is_idle;
+			n_healthy += is_idle && !peer->verdict.is_faulty;
 		} else if (!holds_choice(peer)) {
 			remove_peer(ctx, peer);
-		} else if (!peer->is_resting) {
-			peer->is_resting = true;
-			peer->is_busy = false;
-			ctx->peers.n_resting++;
+		} else if (peer->is_sampled) {
+			peer->is_sampled = false;
+			ctx->peers.n_sampled--;
 		}
 	}
 	add_to_sample(ctx, uid_in_ring(members, members_ring_after(members, &ctx->settings->uid)),
@@ -303,29 +296,38 @@ static void draw_sample(struct route_ctx *ctx)
 	for (size_t i = 0; i < PEERS_ALL_MAX; i++)
 		if (n_healthy + n_added < PEERS_SAMPLE && n_idle + n_added < PEERS_ALL_MAX)
 			add_to_sample(ctx, uid_in_ring(members, start + i), &n_added);
-	out_add(ctx->out, ACTION_FIND_TRAFFIC)->traffic_range = ctx->settings->range;
 }
 
-void peers_watch(struct route_ctx *ctx, const struct uid *uid)
+void peers_wake(struct route_ctx *ctx, const struct uid *uid)
 {
 	struct path_ends ends;
-	struct peer *peer = path_ends_find(ctx, uid, &ends) ? peers_wake(ctx, uid, 0) : NULL;
+	struct peer *peer;
+	bool was_idle;
 
-	if (peer)
-		peer->is_busy = true;
+	if (!is_sampled(ctx, uid) && !path_ends_find(ctx, uid, &ends))
+		return;
+	peer = peers_sample(ctx, uid, 0);
+	if (!peer || !peer->is_sampled)
+		return;
+	was_idle = route_is_past(ctx, peer->busy_until);
+	peer->busy_until = route_in_ms(ctx, PEERS_AWAKE_MS);
+	if (was_idle)
+		probe_stir(ctx, peer);
 }
 
-/* Adds the peers with which our pods exchange traffic to the sample. If they do not all fit, the
- * current entries are left to expire, so that the others get a turn. */
+/* If the peers with traffic do not all fit into the sample, the current entries are left to expire,
+ * so that the others get a turn. */
 void peers_follow_traffic(struct route_ctx *ctx, const struct bitmap *blocks)
 {
-	uint32_t n = ctx->view->n_blocks, start = (uint32_t)prng_below(&ctx->node->prng, n + 1);
+	size_t start = (size_t)prng_below(&ctx->node->prng, ctx->view->n_blocks + 1);
 
-	for (uint32_t i = 0; i < n && count_awake(&ctx->peers) < BUSY_MAX; i++) {
-		uint32_t block = (start + i) % n;
+	for (int half = 0; half < 2; half++) {
+		size_t end = half ? start : ctx->view->n_blocks;
 
-		if (bitmap_test(blocks, block))
-			peers_watch(ctx, &ctx->view->blocks[block].owner);
+		for (size_t block = bitmap_next(blocks, half ? 0 : start);
+		     block < end && ctx->peers.n_sampled < BUSY_MAX;
+		     block = bitmap_next(blocks, block + 1))
+			peers_wake(ctx, &ctx->view->blocks[block].owner);
 	}
 }
 
@@ -363,9 +365,10 @@ static void plan_review(struct route_ctx *ctx)
 
 void peers_measure(struct route_ctx *ctx, const struct uid *uid)
 {
-	struct path_ends ends;
-	struct peer *peer = path_ends_find(ctx, uid, &ends) ? peers_wake(ctx, uid, 0) : NULL;
+	struct peer *peer;
 
+	peers_wake(ctx, uid);
+	peer = peers_find(&ctx->peers, uid);
 	if (!peer)
 		return;
 	if (peer->direction_test.state == DIRECTION_TEST_NONE)

@@ -116,9 +116,8 @@ bool channel_accept(struct route_ctx *ctx, const struct datagram *datagram, stru
 /* ---- peers.c */
 
 /* Adds the peer, for a while, to the sample of peers that we probe. A newly added peer is first
- * probed after `wait_ms`. Returns NULL if the peer has no entry yet and PEERS_AWAKE_MAX peers are
- * already being probed. */
-struct peer *peers_wake(struct route_ctx *ctx, const struct uid *uid, int64_t wait_ms);
+ * probed after `wait_ms`. Returns NULL if the peer has no entry yet and the sample is full. */
+struct peer *peers_sample(struct route_ctx *ctx, const struct uid *uid, int64_t wait_ms);
 /* Updates a peer's paths after its member record has changed. `body` is NULL if the record was
  * removed. Call this before route_member_changed(), which copies the result into the nexthop
  * table. */
@@ -201,6 +200,8 @@ bool probe_is_starved(const struct route_ctx *ctx);
 /* Probes in quick bursts for at least `ms` milliseconds. */
 void probe_hurry(struct route_ctx *ctx, struct peer *peer, int64_t ms);
 void probe_now(struct route_ctx *ctx, struct peer *peer);
+/* Brings the next round forward if the pair has just stopped resting. */
+void probe_stir(struct route_ctx *ctx, struct peer *peer);
 /* Probes all of the peer's paths for a few seconds, to compare them. A relayed path that is not in
  * use is kept set up during that time. */
 void probe_compare(struct route_ctx *ctx, struct peer *peer);
@@ -212,6 +213,16 @@ void probe_tcp_run(struct route_ctx *ctx, struct peer *peer, const struct path_e
 bool probe_tcp_may_retry(const struct route_ctx *ctx, const struct peer *peer,
 			 const struct path *path);
 void probe_tcp_restart(struct route_ctx *ctx, struct peer *peer);
+
+/* ---- rest.c */
+
+/* Whether the pair has traffic, or an operator is interested in it. */
+bool rest_is_in_use(const struct route_ctx *ctx, const struct peer *peer);
+bool rest_applies(const struct route_ctx *ctx, const struct peer *peer);
+/* Call this at startup, so that every path gets a thorough test before it rests. */
+void rest_begin_awake(struct route_ctx *ctx);
+/* Call this for a probe from a node whose status an operator is looking at. */
+void rest_peer_is_asked(struct route_ctx *ctx);
 
 /* ---- verdict.c */
 

@@ -17,7 +17,7 @@
 
 enum {
 	CALM_MS = 900,
-	RESTING_MS = 11 * CALM_MS,
+	RESTING_MS = 22 * CALM_MS, /* some routers forget a UDP flow after 30 s */
 	HURRIED_MS = 100,
 	/* When this many peers are hurried at once, their rounds slow down, to limit the total
 	 * probe rate. */
@@ -88,9 +88,10 @@ bool probe_is_hurried(const struct route_ctx *ctx, const struct peer *peer)
 /* The normal rounds of all peers are aligned in time, so that the agent wakes up less often. */
 static int64_t calm_pause_ms(const struct route_ctx *ctx, const struct peer *peer)
 {
-	int64_t period_ms = peer->is_resting ? RESTING_MS * (1 + (int64_t)ctx->peers.n / 100)
-					     : CALM_MS;
+	int64_t period_ms = rest_applies(ctx, peer) ? RESTING_MS : CALM_MS;
 
+	if (!peer->is_sampled)
+		period_ms *= 1 + (int64_t)ctx->peers.n / 200;
 	return period_ms - instant_diff_ms(peer->prober.round_at, ctx->node->started_at) % CALM_MS;
 }
 
@@ -144,6 +145,14 @@ void probe_hurry(struct route_ctx *ctx, struct peer *peer, int64_t ms)
 void probe_now(struct route_ctx *ctx, struct peer *peer)
 {
 	peer->prober.due = ctx->peers.due = ctx->out->now;
+}
+
+void probe_stir(struct route_ctx *ctx, struct peer *peer)
+{
+	bool has_begun = peer->prober.round_at.ms != 0;
+
+	if (has_begun)
+		plan_round(ctx, peer);
 }
 
 /* ---- which paths are probed */
@@ -221,6 +230,7 @@ static void send_probe(struct route_ctx *ctx, struct peer *peer, const struct pa
 		.doubts_tcp = peer->tcp.n_failed > 1 && !peer->tcp.is_lost,
 		.needs_direct = !route_is_past(ctx, peer->needed_until) &&
 				!peer_follows_us(ctx, peer),
+		.rouses = !route_is_past(ctx, ctx->peers.asked_until),
 	};
 
 	ctx->peers.n_probes++;
@@ -445,6 +455,8 @@ static void follow_probe(struct route_ctx *ctx, struct peer *peer, const struct 
 		peer->tcp.due = instant_min(peer->tcp.due, route_in_ms(ctx, CALM_MS));
 	if (probe->needs_direct)
 		peer->needed_until = route_in_ms(ctx, 2 * CALM_MS);
+	if (probe->doubts_tcp || probe->needs_direct)
+		peers_wake(ctx, &peer->uid);
 	if (probe->in_doubt)
 		probe_hurry(ctx, peer, 3 * HURRIED_MS);
 	if (peer_follows_us(ctx, peer))
@@ -466,13 +478,15 @@ void probe_received(struct route_ctx *ctx, const struct path_ends *ends,
 	struct datagram_answer answer = { probe->number, probe->stamp_us,
 					  .in_use.kind = PATH_KIND_DIRECT };
 	bool is_newest = note_arrival(channel_to(ctx, ends), probe->number, &answer.missing);
-	struct peer *peer = probe->in_doubt ? peers_wake(ctx, uid, 0)
+	struct peer *peer = probe->in_doubt ? peers_sample(ctx, uid, 0)
 					    : peers_find(&ctx->peers, uid);
 	struct path back = { probe->path.kind, .vtep = members_vtep(ends->member),
 			     .wg = datagram->remote };
 
 	if (!back.kind)
 		direction_test_heard(ctx, uid);
+	if (probe->rouses && is_newest)
+		rest_peer_is_asked(ctx);
 	if (peer && GUARD(probe_is_newest, is_newest))
 		follow_probe(ctx, peer, datagram);
 	if (peer)

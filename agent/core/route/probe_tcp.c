@@ -16,6 +16,8 @@ enum {
 	 * veth at the opposite end. */
 	PERIOD_MS = 22000,
 	FOLLOWER_PERIOD_MS = 45000,
+	/* A test costs as much as all the probes of a resting pair in two minutes. */
+	RESTING_EXTRA_MS = 600000,
 	FAULTY_PERIOD_MS = 3000,
 	TIMEOUT_MS = 700,
 	INSTALL_MS = 50,
@@ -43,12 +45,14 @@ void probe_tcp_run(struct route_ctx *ctx, struct peer *peer, const struct path_e
 {
 	int64_t timeout_ms = TIMEOUT_MS + 8 * (peer->route.rtt_us / 1000);
 	struct tcp_prober *tcp = &peer->tcp;
+	bool may_wait = rest_applies(ctx, peer) && !tcp->is_lost && peer->trial == TRIAL_NONE;
 
-	if (!ends->has_mirror || peer->prober.is_silent || peer->is_resting) {
+	if (!ends->has_mirror || peer->prober.is_silent || !peer->is_sampled) {
 		*tcp = (struct tcp_prober){ tcp->due };
 		return;
 	}
-	if (!route_is_past(ctx, tcp->due) || !is_route_up(ctx, peer))
+	if (route_ms_since(ctx, tcp->due) < (may_wait ? RESTING_EXTRA_MS : 0) ||
+	    !is_route_up(ctx, peer))
 		return;
 	if (tcp->number) /* the last test never reported a result, so reset the failure count */
 		*tcp = (struct tcp_prober){ .is_lost = tcp->is_lost };

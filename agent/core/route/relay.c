@@ -263,7 +263,7 @@ void relay_received(struct route_ctx *ctx, const struct path_ends *from,
 							    from->peer_ip, message)) ||
 	    !relay_fits(ctx, &far->uid, relay))
 		return;
-	peer = peers_wake(ctx, &far->uid, 0);
+	peer = peers_sample(ctx, &far->uid, 0);
 	if (peer)
 		receive_from_peer(ctx, peer, &ends, relay, message);
 }
@@ -314,12 +314,17 @@ void relay_update_reason(struct route_ctx *ctx, struct peer *peer)
 /* ---- the work in each round of probes */
 
 /* Repeats INSTALL periodically. A relay that has rebooted, or that has lost its connections to the
- * other agents, has no other way to learn about the pair. */
+ * other agents, has no other way to learn about the pair. INSTALL also wakes the relay's links to
+ * both nodes, so a pair that is not in use leaves a working relay alone. */
 static void renew_relay(struct route_ctx *ctx, struct peer *peer, const struct path_ends *ends,
 			struct path *path)
 {
-	if (!route_is_past(ctx, path->renew_at) &&
-	    !history_is_overdue(&path->history, ctx->out->now))
+	bool is_due = route_is_past(ctx, path->renew_at) &&
+		      (rest_is_in_use(ctx, peer) || path != &peer->paths[peer->chosen]);
+	bool is_failing = history_is_overdue(&path->history, ctx->out->now) &&
+			  !rest_applies(ctx, peer);
+
+	if (!is_due && !is_failing)
 		return;
 	path->renew_at = route_in_ms(ctx, RELAY_CARRY_MS / 3);
 	ctx->peers.n_probes++;

@@ -94,8 +94,10 @@ static bool can_help(struct route_ctx *ctx, struct peer *legs[static 2], uint8_t
 		loss += legs[i] ? history_loss(&legs[i]->route).measured : 0;
 	}
 	for (int i = 0; i < 2 && is_dead; i++)
-		if (peer_is_relayed(legs[i]))
+		if (peer_is_relayed(legs[i])) {
 			legs[i]->needed_until = route_in_ms(ctx, NEEDED_MS);
+			probe_stir(ctx, legs[i]);
+		}
 	return !peer_is_relayed(legs[0]) && !peer_is_relayed(legs[1]) &&
 	       (is_dead || 2 * loss < 10U * loss_percent);
 }
@@ -111,8 +113,9 @@ void relay_carry_pass_on(struct route_ctx *ctx, const struct path_ends *from,
 	for (int i = 0; i < 2; i++) {
 		uint16_t mtu;
 
-		legs[i] = message.step == RELAY_INSTALL ? peers_wake(ctx, ends[i], 0)
-							: peers_find(&ctx->peers, ends[i]);
+		if (message.step == RELAY_INSTALL)
+			peers_wake(ctx, ends[i]);
+		legs[i] = peers_find(&ctx->peers, ends[i]);
 		mtu = legs[i] ? legs[i]->verdict.size : 0;
 		if (mtu && (!message.mtu || mtu < message.mtu))
 			message.mtu = mtu;
@@ -156,7 +159,7 @@ void relay_carry_export(const struct route_ctx *ctx, struct want_relays *ret)
 	struct want_carried *carried =
 		out_alloc(ctx->out, (2 * relays->n_carried + 1) * sizeof(*carried));
 
-	*ret = (struct want_relays){ relays->known, relays->notes_flows, .carried = carried };
+	*ret = (struct want_relays){ relays->known, .carried = carried };
 	for (size_t i = 0; i < relays->n_carried; i++) {
 		struct carried_pair pair = relays->carried[i];
 
@@ -178,8 +181,6 @@ void relay_carry_run(struct route_ctx *ctx)
 {
 	struct relays *relays = &ctx->relays, was = *relays;
 
-	relays->notes_flows = ctx->settings->uses_relays &&
-			      ctx->view->n_attached > PEERS_ALL_MAX + 1;
 	relays->known = was.known || has_records(ctx);
 	if (route_is_past(ctx, relays->sweep_at)) {
 		relays->sweep_at = instant_never();
@@ -190,7 +191,6 @@ void relay_carry_run(struct route_ctx *ctx)
 				relays->sweep_at =
 					instant_min(relays->sweep_at, relays->carried[i].until);
 	}
-	if (relays->known != was.known || relays->notes_flows != was.notes_flows ||
-	    relays->n_carried != was.n_carried)
+	if (relays->known != was.known || relays->n_carried != was.n_carried)
 		(void)route_next_serial(ctx);
 }

@@ -40,6 +40,7 @@ void route_start(struct route_ctx *ctx, const struct start *start)
 	native_routing_start(ctx, start);
 	lan_start(ctx, start);
 	wg_start(ctx, start);
+	rest_begin_awake(ctx);
 }
 
 struct owned_route {

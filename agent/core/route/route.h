@@ -23,7 +23,7 @@
  * individual paths as well, and it keeps probing any path that it would prefer. A probe counts as
  * lost only once the peer has answered a later one, so a stopped or overloaded agent never causes a
  * path change. The route and each path have their own history (history.c) of loss, round-trip time
- * and MTU.
+ * and MTU. A pair without traffic rests (rest.c), and is then probed only every 20 seconds.
  *
  * PATH SELECTION. The node with the smaller uid chooses the path for the pair, using a pure
  * function (choice.c). It flags the probes that it sends on the chosen path, and the peer follows,
@@ -420,11 +420,14 @@ void probe_tcp_ended(struct route_ctx *ctx, const struct tcp_test *test);
 /* ---- peers.c */
 
 enum {
-	/* With up to this many peers, we probe all of them, at a cost of 600 bytes a second per
-	 * peer. In a larger cluster we probe only a sample. */
+	/* With up to this many peers, we probe all of them, at a cost of 600 bytes a second for
+	 * each that is awake. In a larger cluster we probe only a sample. */
 	PEERS_ALL_MAX = 29,
 	PEERS_SAMPLE = 16,
-	PEERS_AWAKE_MAX = 128,
+	PEERS_SAMPLE_MAX = 128,
+	/* How long a pair stays awake after its last packet. The fast path shows the kernel only
+	 * one packet of a flow every ten seconds. */
+	PEERS_AWAKE_MS = 40000,
 	PEERS_REVIEW_MS = 10000,
 };
 
@@ -466,22 +469,25 @@ struct peer {
 	struct direction_test direction_test;
 	struct path_verdict verdict;
 
+	/* In a large cluster, an entry outside the sample is kept only to remember the chosen path.
+	 * In a small one, the sample contains all peers. */
+	bool is_sampled;
 	struct instant sampled_until;
-	bool is_busy; /* we probe this peer because our pods exchange traffic with it */
-	/* The peer is not in the sample that a large cluster probes regularly. Its entry is kept
-	 * only to remember the chosen path. */
-	bool is_resting;
+	struct instant busy_until; /* until then, traffic keeps the pair awake */
 };
 
 struct peers {
 	size_t n, cap;
 	struct peer **items; /* one separately allocated entry per peer, sorted by uid */
-	size_t n_resting, n_hurried;
+	size_t n_sampled, n_hurried;
 	uint32_t n_probes, n_tests; /* running totals, used for sequence numbers */
 	struct instant due;         /* when the next probe round or `review_at` is due */
 	/* After a sign of CPU starvation, extra probes, relay searches and direction tests are
 	 * suspended until this time. */
 	struct instant starved_until;
+	/* No pair of the sample rests before `roused_until`. Before `asked_until`, an operator is
+	 * looking at this node's status, and our probes rouse the peers too. */
+	struct instant roused_until, asked_until;
 	/* The state of the member list and of the ledger when we last checked. If either changes,
 	 * we review which peers to probe. */
 	uint64_t members_digest, view_version;
@@ -494,23 +500,27 @@ bool peers_are_sampled(const struct route_ctx *ctx);
 /* Probes this peer immediately at an operator's request, and retries the paths on which TCP or
  * WireGuard has failed before. */
 void peers_measure(struct route_ctx *ctx, const struct uid *uid);
-/* Keeps probing this peer for a while, even if it is not in the random sample that a large cluster
- * probes. */
-void peers_watch(struct route_ctx *ctx, const struct uid *uid);
-/* Starts probing the owners of these blocks, with which our pods have exchanged traffic. */
+/* Keeps the pair awake for a while, and in the sample, because there is traffic for this peer. */
+void peers_wake(struct route_ctx *ctx, const struct uid *uid);
+/* Wakes the pairs with the owners of these blocks, to which this node has just sent packets. */
 void peers_follow_traffic(struct route_ctx *ctx, const struct bitmap *blocks);
 /* Re-evaluates the paths to all peers. Call this when our own network situation changes, for
  * example when we detect a NAT. */
 void peers_follow_all(struct route_ctx *ctx);
+
+/* ---- rest.c */
+
+/* Call this when a person asks about the network. The status describes the whole cluster, so this
+ * wakes the pairs of the other nodes as well as ours. */
+void rest_operator_asks(struct route_ctx *ctx);
 
 /* ---- relay.c, relay_carry.c */
 
 struct relays {
 	/* `known` is set once the member records have told us which pairs we relay for. Until then,
 	 * the previous agent's relay entries stay in the kernel, so that a restart does not
-	 * interrupt those pairs. `notes_flows` enables reporting of new flows, so that a large
-	 * cluster knows which peers to probe. */
-	bool known, notes_flows;
+	 * interrupt those pairs. */
+	bool known;
 	size_t n_carried, cap_carried;
 	struct carried_pair {
 		/* The node that asked us to relay, and its peer. Each is identified by the number

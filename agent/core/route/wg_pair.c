@@ -232,7 +232,7 @@ static bool is_encrypted(const struct wg_pair *pair)
  * pair whose keys are about to be published. */
 static void log_pair(struct route_ctx *ctx, const struct wg_pair *pair, const struct wg_pair *was)
 {
-	enum trace_level level = ctx->view->n_peers > PEERS_AWAKE_MAX ? TRACE_DEBUG : TRACE_INFO;
+	enum trace_level level = ctx->view->n_peers > PEERS_SAMPLE_MAX ? TRACE_DEBUG : TRACE_INFO;
 	enum transport from = wg_pair_conduct(was)->routed, to = wg_pair_conduct(pair)->routed;
 	const char *name = node_name_of(ctx->node, &pair->uid);
 

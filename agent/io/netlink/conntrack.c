@@ -233,32 +233,6 @@ static int dump_flows(uint32_t status, netlink_visit visit, void *arg, struct er
 	return result;
 }
 
-/* ---- finding the address blocks that this node exchanges traffic with */
-
-/* Marks the blocks that contain a flow's endpoints. The agent uses them to decide which nodes to
- * probe. Only the last 32 bits are compared, because a pod's IPv6 address ends with its IPv4
- * address. If an unrelated address happens to match, we merely send a few unnecessary probes. */
-static void note_blocks(void *arg, const struct nlmsghdr *entry)
-{
-	struct conntrack_traffic *traffic = arg;
-	const struct nlattr *attrs[CTA_MAX + 1];
-
-	attr_table(entry, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
-	for (int way = CTA_TUPLE_ORIG; way <= CTA_TUPLE_REPLY; way++) {
-		struct conntrack_tuple from = decode_tuple(attrs[way]);
-		uint32_t ip = from.ip.len ? ip_last4(&from.ip) : 0;
-
-		if (prefix_has(traffic->range, ip) && from.port != traffic->ignored_port &&
-		    from.to_port != traffic->ignored_port)
-			bitmap_set(&traffic->blocks, (ip - traffic->range.ip) / BLOCK_SIZE);
-	}
-}
-
-int conntrack_find_traffic(struct conntrack_traffic *traffic, struct err *err)
-{
-	return dump_flows(0, note_blocks, traffic, err);
-}
-
 /* ---- the pods with the most conntrack entries */
 
 struct census {

@@ -675,14 +675,6 @@ int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct 
 		    const struct port_mappings *ports, const struct conntrack_moves *moves,
 		    struct conntrack_asked *asked, struct err *err);
 
-struct conntrack_traffic {
-	struct prefix range;
-	uint16_t ignored_port;
-	struct bitmap blocks; /* receives the blocks that have traffic; the caller frees it */
-};
-
-int conntrack_find_traffic(struct conntrack_traffic *traffic, struct err *err);
-
 struct conntrack_flows {
 	size_t n, cap;
 	struct flow *items; /* the flows; the caller frees the array, even after a failure */

@@ -51,7 +51,6 @@ enum {
 	/* This node relays for others, or must drop WireGuard packets from an endpoint that a peer
 	 * has moved away from. */
 	RELAYING = 1 << 20,
-	NOTING_FLOWS = 1 << 21,
 	GATEWAY = 1 << 22, /* this node is the gateway of a route to an outside network */
 	FAST_PATH = 1 << 23,
 };
@@ -72,7 +71,6 @@ bool ruleset_holds(const struct ruleset_settings *settings, unsigned when)
 	now |= settings->host_ports ? HOST_PORTS : 0;
 	now |= config->names ? NAMES : 0;
 	now |= settings->relaying ? RELAYING : 0;
-	now |= settings->notes_flows ? NOTING_FLOWS : 0;
 	now |= !settings->lacks[NFT_PART_NAT] ? NAT : 0;
 	now |= networks_have(&config->unmasqueraded, &settings->local_ip) ? NODES_SEE_PODS : 0;
 	now |= settings->is_gateway ? GATEWAY : 0;
@@ -104,6 +102,9 @@ enum { MEMBERS_SET_SIZE = 2 * MEMBERS_MAX };
  * element for IPv4 and one for IPv6. The remaining third is room for blocks whose sender is
  * changing. */
 enum { SOURCES_SET_SIZE = 3 * BLOCKS_MAX };
+/* The agent reads the busy blocks every second, which takes longer the larger the set may become.
+ * This many belong to more nodes than it would probe. */
+enum { BUSY_SET_SIZE = 1024 };
 
 const struct ruleset_set_kind nft_sets[NFT_SETS] = {
 	[NFT_MEMBERS] = { "members", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_WAITS, ALWAYS,
@@ -136,10 +137,10 @@ const struct ruleset_set_kind nft_sets[NFT_SETS] = {
 				     ORDER_NETWORK, NFT_EXTRA_RELAY, RELAYING },
 	[NFT_STALE_WG_ENDPOINTS6] = { "stale_wg_endpoints6", TYPE_IP6ADDR << TYPE_BITS | TYPE_PORT,
 				      20, ORDER_NETWORK, NFT_EXTRA_RELAY, RELAYING },
-	[NFT_NEW_FLOWS] = { "new_flows", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_REMOVED,
-			    NOTING_FLOWS, BLOCKS_MAX, NFT_SET_EVAL | NFT_SET_TIMEOUT },
-	[NFT_NEW_FLOWS6] = { "new_flows6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_REMOVED,
-			     NOTING_FLOWS | IPV6, BLOCKS_MAX, NFT_SET_EVAL | NFT_SET_TIMEOUT },
+	[NFT_BUSY_BLOCKS] = { "busy_blocks", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_REMOVED,
+			      ALWAYS, BUSY_SET_SIZE, NFT_SET_EVAL | NFT_SET_TIMEOUT },
+	[NFT_BUSY_BLOCKS6] = { "busy_blocks6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_REMOVED,
+			       IPV6, BUSY_SET_SIZE, NFT_SET_EVAL | NFT_SET_TIMEOUT },
 	[NFT_ASKED_PODS] = { "asked_pods", TYPE_IPADDR, 4, ORDER_NETWORK, NFT_EXTRA_REMOVED, POLICY,
 			     2 * ASKED_ADDRESSES, NFT_SET_EVAL | NFT_SET_TIMEOUT },
 	[NFT_ASKED_PODS6] = { "asked_pods6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_REMOVED,
@@ -208,6 +209,7 @@ const struct ruleset_chain_kind nft_chains[] = {
 	{ "overlay_to_outside", NULL, 0, 0, ALWAYS },
 	{ "outside_to_pods", NULL, 0, 0, ALWAYS },
 	{ "from_local_programs", NULL, 0, 0, ALWAYS },
+	{ "to_other_nodes", NULL, 0, 0, ALWAYS },
 	{ "check_pod_icmp", NULL, 0, 0, ALWAYS },
 	{ "to_weft_dns", NULL, 0, 0, NAMES },
 	{ "input6", NULL, 0, 0, ALWAYS },
@@ -236,8 +238,6 @@ const struct ruleset_chain_kind nft_chains[] = {
 	{ "forward", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER + 1000, ALWAYS },
 	{ "native_snat", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10,
 	  NATIVE_ROUTING | NAT },
-	{ "record_new_flows", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 20,
-	  NOTING_FLOWS | NAT },
 	{ "record_asked_pods", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 20, POLICY | NAT },
 	{ "no_snat", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10, PLAIN_MACHINE | NAT },
 	{ "wg_snat", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10, ENCRYPTION | NAT },
@@ -298,6 +298,7 @@ enum keyword {
 	NOT_RELAYED,
 	SOURCE_IN,       /* the source address and port are in the given set */
 	FROM_OVERLAY_IP, /* the source is the address that each block reserves for its node */
+	TO_OVERLAY_IP,
 	/* The given address field (IP_SADDR or IP_DADDR) holds the sending pod's own address. */
 	SENDER_OWNS,
 	RECEIVER_OWNS,
@@ -378,7 +379,7 @@ enum keyword {
 	/* Statements for relays and probes. REFLECT, RESTORE_PROBE_PORT and SET_... edit each
 	 * packet's header directly. Unlike NAT, they keep no state in conntrack. */
 	COUNT_RELAYED,
-	NOTE_FLOW,
+	NOTE_BUSY,
 	NOTE_ASKED,
 	DNAT_TO_MIRROR,
 	REFLECT,
@@ -389,7 +390,7 @@ enum keyword {
 	SET_RELAY_TARGET, /* readdresses a relayed WireGuard packet to its target node */
 };
 
-enum { IS = NFT_CMP_EQ, NOT = NFT_CMP_NEQ, STEPS_MAX = 7, NEW_FLOW_MS = 2000 };
+enum { IS = NFT_CMP_EQ, NOT = NFT_CMP_NEQ, STEPS_MAX = 7, BUSY_MS = 2000 };
 /* The large clouds allow a whole virtual machine about as many queries. */
 enum { DNS_PER_SECOND = 1000, DNS_AT_ONCE = 200 };
 enum { DNS_PACKET_MAX = 511 }; /* also a mask; a query with the longest name has under 400 bytes */
@@ -768,8 +769,6 @@ static const struct row {
 	{ "outside_to_pods", "the source is not in WEFT_ALLOW_FROM", ALWAYS,
 	  { { COUNT_DROP, DROP_OUTSIDER } } },
 
-	{ "record_new_flows", "the path of a new flow is probed", DUAL,
-	  { { IIF, NO_DEVICE, NOT }, { DADDR, RANGE }, { OIF, VETH, NOT }, { NOTE_FLOW } } },
 	{ "record_asked_pods", "such a flow must end with its pod", DUAL,
 	  { { L4PROTO, IPPROTO_TCP, NOT }, { IIF, VETH }, { DADDR, RANGE }, { OIF, VETH, NOT },
 	    { NOTE_ASKED } } },
@@ -875,17 +874,24 @@ static const struct row {
 	{ "postrouting_filter", "relayed packets come from the relay", RELAYING,
 	  { { UDP_DPORT, WG }, { IIF, OVERLAY }, { OIF, OVERLAY }, { FROM_OVERLAY_IP },
 	    { SET_SADDR_TO_NODE } } },
-	/* Lower the MSS in SYNs that go to another node, so that the connection's segments fit the
-	 * route's MTU. Incoming SYNs need no rule, because the sending node has applied this
-	 * one. */
-	{ "postrouting_filter", "TCP segments fit the tunnel", ALWAYS,
-	  { { TCP_SYN }, { OIF, OVERLAY }, { CLAMP_MSS } } },
-	{ "postrouting_filter", "TCP segments fit the native route", NATIVE_ROUTING,
-	  { { TCP_SYN }, { OIF, UNDERLAY }, { DADDR, RANGE }, { CLAMP_MSS } } },
+	{ "postrouting_filter", "packets for another node", ALWAYS,
+	  { { OIF, OVERLAY }, { JUMP, .chain = "to_other_nodes" } } },
+	{ "postrouting_filter", "packets for another node", NATIVE_ROUTING,
+	  { { OIF, UNDERLAY }, { DADDR, RANGE }, { JUMP, .chain = "to_other_nodes" } } },
 	{ "postrouting_filter", "packets of this host's programs", ALWAYS,
 	  { { UNPRIVILEGED }, { JUMP, .chain = "from_local_programs" } } },
 	{ "postrouting_filter", "translated connections", ALWAYS,
 	  { { CT_STATUS, IPS_NAT_MASK }, { GOTO, .chain = "check_nat" } } },
+
+	/* Lower the MSS in SYNs that go to another node, so that the connection's segments fit the
+	 * route's MTU. Incoming SYNs need no rule, because the sending node has applied this
+	 * one. */
+	{ "to_other_nodes", "TCP segments fit the route", ALWAYS,
+	  { { TCP_SYN }, { CLAMP_MSS } } },
+	{ "to_other_nodes", "the agents' own traffic wakes no pair", ALWAYS,
+	  { { FROM_OVERLAY_IP }, { TO_OVERLAY_IP }, { RETURN } } },
+	{ "to_other_nodes", "the path of a packet is probed", DUAL,
+	  { { DADDR, RANGE }, { NOTE_BUSY } } },
 
 	/* With IPV6_FREEBIND, any local user can send from any source address, and could pose as a
 	 * pod to get past other nodes' policies. */
@@ -1167,13 +1173,13 @@ static void match_cluster_ip(struct builder *b)
 }
 
 /* This works for IPv6 too, because Weft's IPv6 addresses end with the IPv4 address. */
-static void match_node_offset(struct builder *b)
+static void match_node_offset(struct builder *b, uint32_t field)
 {
 	uint8_t offset_bits[16] = { 0 }, of_node[16] = { 0 }, len = b->six ? 16 : 4;
 
 	offset_bits[len - 1] = BLOCK_SIZE - 1;
 	of_node[len - 1] = BLOCK_NODE_OFFSET;
-	nft_load_ip(b->rule, IP_SADDR, len);
+	nft_load_ip(b->rule, field, len);
 	nft_mask(b->rule, NFT_REG_1, offset_bits, len);
 	nft_compare(b->rule, IS, of_node, len);
 }
@@ -1230,7 +1236,8 @@ static void add_address_match(struct builder *b, const struct step *step)
 		nft_look_up(b->rule, load_source_and(b, step->operand, SPORT, 2), false);
 		break;
 	case FROM_OVERLAY_IP:
-		match_node_offset(b);
+	case TO_OVERLAY_IP:
+		match_node_offset(b, step->keyword == FROM_OVERLAY_IP ? IP_SADDR : IP_DADDR);
 		break;
 	case SENDER_OWNS:
 	case RECEIVER_OWNS:
@@ -1561,10 +1568,10 @@ static void add_relay_statement(struct builder *b, const struct step *step)
 	case COUNT_RELAYED:
 		nft_count(rule, nft_counters[NFT_RELAYED]);
 		break;
-	case NOTE_FLOW:
+	case NOTE_BUSY:
 		nft_load_address(rule, IP_DADDR, b->six ? 16 : 4, NFT_REG_1);
 		nft_mask(rule, NFT_REG_1, b->six ? block6 : block4, b->six ? 16 : 4);
-		nft_remember(rule, nft_sets[NFT_NEW_FLOWS + b->six].name, NEW_FLOW_MS);
+		nft_remember(rule, nft_sets[NFT_BUSY_BLOCKS + b->six].name, BUSY_MS);
 		break;
 	case NOTE_ASKED:
 		note_asked(b);

@@ -251,8 +251,7 @@ bool ruleset_want_relays(struct ruleset *ruleset, const struct want_relays *want
 	struct ruleset_settings *settings = &ruleset->settings;
 	bool relaying = want->n_carried > 0 || want->n_ignored > 0 ||
 			(settings->relaying && !want->known);
-	bool differs = relaying != settings->relaying || want->known != settings->relays_known ||
-		       want->notes_flows != settings->notes_flows;
+	bool differs = relaying != settings->relaying || want->known != settings->relays_known;
 
 	if (!relaying && !differs)
 		return false;
@@ -273,7 +272,6 @@ bool ruleset_want_relays(struct ruleset *ruleset, const struct want_relays *want
 			   (uint32_t)want->ignored[i].port << 16, 0);
 	settings->relaying = relaying;
 	settings->relays_known = want->known;
-	settings->notes_flows = want->notes_flows;
 	if (differs && ruleset->want.n > 0)
 		follow_settings(ruleset);
 	return true;
@@ -286,32 +284,32 @@ bool ruleset_can_mirror(const struct ruleset *ruleset)
 	return !lacks[NFT_PART_NAT] && !lacks[NFT_PART_ADDRESS_NAT] && !lacks[NFT_PART_REWRITE];
 }
 
-struct new_flows {
+struct busy_reading {
 	struct bitmap *blocks;
 	uint32_t range;
 	bool six;
 };
 
-static void mark_new_flow(void *arg, const uint8_t *key)
+static void mark_busy(void *arg, const uint8_t *key)
 {
-	const struct new_flows *flows = arg;
+	const struct busy_reading *reading = arg;
 	struct reader r = reader_of((struct bytes){ key, key ? 8 : 0 });
-	uint64_t block = flows->six ? reader_be64(&r)
-				    : (reader_be32(&r) - flows->range) / BLOCK_SIZE;
+	uint64_t block = reading->six ? reader_be64(&r)
+				      : (reader_be32(&r) - reading->range) / BLOCK_SIZE;
 
-	bitmap_set(flows->blocks, block % BLOCKS_MAX);
+	bitmap_set(reading->blocks, block % BLOCKS_MAX);
 }
 
-void ruleset_read_new_flows(struct ruleset *ruleset, struct bitmap *blocks)
+void ruleset_read_busy_blocks(struct ruleset *ruleset, struct bitmap *blocks)
 {
 	for (unsigned six = 0; six < 2; six++) {
-		struct new_flows flows = { .blocks = blocks,
-					   .range = ip_to4(&ruleset->settings.range.ip),
-					   .six = six };
-		const struct ruleset_set_kind *set = &nft_sets[NFT_NEW_FLOWS + six];
+		struct busy_reading reading = { .blocks = blocks,
+						.range = ip_to4(&ruleset->settings.range.ip),
+						.six = six };
+		const struct ruleset_set_kind *set = &nft_sets[NFT_BUSY_BLOCKS + six];
 
 		if (ruleset_items_find(&ruleset->have, NFT_ITEM_SET, set->name))
-			(void)ruleset_read_elements(ruleset->nl, set, mark_new_flow, &flows,
+			(void)ruleset_read_elements(ruleset->nl, set, mark_busy, &reading,
 						    &(struct err){ 0 });
 	}
 }

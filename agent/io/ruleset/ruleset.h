@@ -84,11 +84,10 @@ enum ruleset_set {
 	 * came from, and would switch back to the old path. */
 	NFT_STALE_WG_ENDPOINTS,
 	NFT_STALE_WG_ENDPOINTS6,
-	/* The address blocks to which pods have just opened a flow. Our nftables rules fill this
-	 * set, and the agent reads it to start probing the paths to the nodes that own those
-	 * blocks. */
-	NFT_NEW_FLOWS,
-	NFT_NEW_FLOWS6,
+	/* The address blocks to which this node has just sent a packet. Our nftables rules fill
+	 * this set, and the agent reads it to wake the pairs with those blocks' owners. */
+	NFT_BUSY_BLOCKS,
+	NFT_BUSY_BLOCKS6,
 	/* The remote pods to which local pods have opened a non-TCP flow. Our nftables rules fill
 	 * this set. When a remote pod is deleted, the set tells the agent whether it has to search
 	 * conntrack for that pod's flows (see ruleset_read_asked()). */
@@ -146,9 +145,8 @@ struct ruleset_settings {
 	struct service_ranges services;
 	bool peers_known;
 	/* `relays_known`: since startup, the core has decided which traffic is relayed. `relaying`:
-	 * the table needs the relay rules. `notes_flows`: rules must record where new flows go, so
-	 * that the agent can start probing those paths. */
-	bool relays_known, relaying, notes_flows;
+	 * the table needs the relay rules. */
+	bool relays_known, relaying;
 	uint32_t nic;     /* ifindex of the interface that has native routes, or 0 */
 	bool transports;  /* the WireGuard device exists or is wanted */
 	uint16_t wg_port; /* WireGuard's UDP port, or 0 if WireGuard is not in use */
@@ -343,9 +341,9 @@ bool ruleset_want_relays(struct ruleset *ruleset, const struct want_relays *want
 /* Returns true if the kernel supports the rules that send another node's TCP probes back to it,
  * which that node uses to test the path (dataplane/mirror.c). */
 bool ruleset_can_mirror(const struct ruleset *ruleset);
-/* Sets a bit in `blocks` for each address block to which a pod has opened a flow in the last two
- * seconds. The agent uses this to start probing paths that were idle. */
-void ruleset_read_new_flows(struct ruleset *ruleset, struct bitmap *blocks);
+/* Sets a bit in `blocks` for each address block to which a packet has gone in the last two seconds.
+ * The agent uses this to wake the pairs that were resting. */
+void ruleset_read_busy_blocks(struct ruleset *ruleset, struct bitmap *blocks);
 /*
  * Marks in `asked` the remote pods to which a local pod has opened a non-TCP flow within the last
  * NFT_ASKED_MS. Returns false if the rules that record these pods are missing or may have been

@@ -282,7 +282,8 @@ static int decode_status(struct decoding *d, const Weft__Local__StatusAsk *from)
 	struct bytes json = { from->config.data, from->config.len };
 	struct cni_problem problem = { 0 };
 	struct cni_config config;
-	struct status_request status = { .with_peers = from->peers,
+	struct status_request status = { .by_operator = from->by_operator,
+					 .with_peers = from->peers,
 					 .with_blocks = from->blocks,
 					 .with_pods = from->pods,
 					 .with_holders = from->holders,

@@ -54,7 +54,8 @@ def test_text(weftctl, agent_with, screen, verb):
     agent = agent_with(**{name: LISTS[name] for name in LISTS_OF[verb]})
     screen(weftctl(*verb.split()))
     assert agent.only_request()["status"] == {
-        "config": b"", "address": 0, **{name: name in LISTS_OF[verb] for name in LISTS}}
+        "config": b"", "address": 0, "by_operator": True,
+        **{name: name in LISTS_OF[verb] for name in LISTS}}
 
 
 @pytest.mark.parametrize("verb", JSON_OF)

@@ -74,6 +74,6 @@ def test_first_packet_of_an_idle_pair_finds_a_relay(sampled, six):
     cut(sampled, *both(a, b))
     wait_until(lambda: not traffic.ping(source, target.address6 if six else target.address, 0.2),
                30, "a relay after the first packet")
-    assert "elements" in a.run("nft", "list", "set", "inet", "weft", "new_flows" + "6" * six), (
+    assert "elements" in a.run("nft", "list", "set", "inet", "weft", "busy_blocks" + "6" * six), (
         "the new flow was not noted")
     assert_ruleset_parses(a)

@@ -29,7 +29,7 @@ MESSAGES = {
             4: ("ifname", "string"), 5: ("args", "string"), 6: ("config", "bytes"),
             7: ("number", "fixed64"), 8: ("plain", "bool")},
     "StatusAsk": {1: ("peers", "bool"), 2: ("blocks", "bool"), 3: ("pods", "bool"),
-                  4: ("config", "bytes"), 5: ("address", "uint")},
+                  4: ("config", "bytes"), 5: ("address", "uint"), 12: ("by_operator", "bool")},
     "Leave": {1: ("confirmed", "bool")},
     "Kube": {1: ("list", "fixed64"), 2: ("first", "bool"), 3: ("last", "bool"),
              4: ("nodes", "KubeNode*"), 6: ("trouble", "string"),

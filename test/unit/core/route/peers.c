@@ -78,7 +78,7 @@ TEST(the_first_probe_waits_for_the_routes)
 	struct peer *peer;
 
 	begin();
-	peer = peers_wake(ctx, &uid, PROBE_FIRST_MS);
+	peer = peers_sample(ctx, &uid, PROBE_FIRST_MS);
 	CHECK_INT(instant_diff_ms(peer->prober.due, ctx->out->now), PROBE_FIRST_MS);
 	harness_done(&cluster.harness);
 }

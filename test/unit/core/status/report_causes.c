@@ -18,7 +18,7 @@ TEST(a_peer_behind_nat_is_reported_with_its_outer_address)
 	link = harness_join(&h, 6);
 	conns_find(&h.core->member.conns, link)->remote = endpoint_of(99);
 	harness_receive_member(&h, link, record);
-	peers_wake(&h.core->route, &record.uid, 0)->verdict = (struct path_verdict){
+	peers_sample(&h.core->route, &record.uid, 0)->verdict = (struct path_verdict){
 		.state = PATH_UNREACHABLE, .unreachable = UNREACHABLE_BOTH, .since = h.now
 	};
 	report = report_gather(&h.core->status, &(struct status_request){ 0 });

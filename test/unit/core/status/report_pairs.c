@@ -21,7 +21,7 @@ static void check_pair(struct wg_pair pair, enum pair_state state, enum health_s
 	pair.peer.heard = true;
 	if (wg_state_conduct(pair.state)->wanted != TRANSPORT_TUNNEL)
 		pair.peer.rule = ENCRYPT_ALL;
-	peers_wake(&harness.core->route, &pair.uid, 0)->verdict.state = PATH_REACHABLE;
+	peers_sample(&harness.core->route, &pair.uid, 0)->verdict.state = PATH_REACHABLE;
 	harness.core->node.settings.wg_port = 6786;
 	harness.core->route.wg = (struct wg){ .n = 1, .pairs = &pair, .shown = true };
 	report = report_gather(&harness.core->status, &(struct status_request){ 0 });

@@ -59,7 +59,7 @@ static void suspect(unsigned number)
 static struct path_verdict *set_path(unsigned number, enum path_state state, int64_t age_ms)
 {
 	struct uid uid = uid_of(number);
-	struct peer *peer = peers_wake(&harness.core->route, &uid, 0);
+	struct peer *peer = peers_sample(&harness.core->route, &uid, 0);
 
 	peer->verdict = (struct path_verdict){ state,
 					       { harness.now.ms - age_ms },

@@ -131,7 +131,6 @@ static struct ruleset_settings full_settings(uint8_t underlay_len)
 		.services = { { ip_from4(0x0a600000), 12 }, { { { 0xfd, 2 }, 16 }, 108 } },
 		.config = &config,
 		.relaying = true,
-		.notes_flows = true,
 		.transports = true,
 		.filtering = true,
 		.host_ports = true,

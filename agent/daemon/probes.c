@@ -129,7 +129,7 @@ void agent_probes_send(struct agent *agent, const struct datagram *datagram)
 	struct agent_probes *probes = agent->probes;
 	struct datagram stamped = *datagram;
 	uint8_t head[DATAGRAM_WRAPPED_LEN] = { 0 };
-	struct udp_datagram sent = { datagram->local, datagram->remote,
+	struct udp_datagram sent = { datagram->local, datagram->remote, .ttl = datagram->ttl,
 				     .head = { head, sizeof(head) } };
 
 	if (agent->underlay.ip.len == 16 && !probes->udp6.six)

@@ -39,7 +39,8 @@ struct datagram_probe {
 	 * working path needs their direct link as one leg of its own relayed path. The receiver
 	 * should return to the direct link without the usual wait. */
 	bool needs_direct;
-	bool rouses; /* an operator is looking at the sender's status, so no pair should rest */
+	bool punches; /* the sender is trying to get through both NATs, and needs our help */
+	bool rouses;  /* an operator is looking at the sender's status, so no pair should rest */
 };
 
 struct datagram_answer {
@@ -80,7 +81,7 @@ enum datagram_type {
 	DATAGRAM_PROBE = 1,
 	DATAGRAM_ANSWER,
 	/* Sent to a peer whose probes go unanswered. If it arrives, the peer knows that the
-	 * direction from us to it works. */
+	 * direction from us to it works. As VIA_BARE, it only opens our own NAT. */
 	DATAGRAM_BEACON,
 	DATAGRAM_RELAY,
 	DATAGRAM_TRANSPORT_ASK,
@@ -129,6 +130,7 @@ struct datagram {
 	/* The datagram is padded to the size of a pod's packet of this many bytes, to test the
 	 * path's MTU. */
 	uint16_t size;
+	uint8_t ttl;             /* VIA_BARE: the packet's TTL, or 0 for the usual one */
 	enum datagram_via via;   /* on receipt, this is VIA_TUNNEL, VIA_WG or VIA_BARE */
 	uint32_t from_ip, to_ip; /* the overlay addresses of the sender and the receiver */
 	/* `local` and `remote` are the underlay addresses, for VIA_WRAPPED and VIA_BARE. */

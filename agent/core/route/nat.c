@@ -10,13 +10,7 @@
  */
 #include "core/route/private.h"
 
-enum {
-	OBSERVE_MS = 5000,
-	/* How long nat_pauses() suspends probing to let a NAT mapping expire. A Linux router
-	 * forgets an unanswered mapping after 30 s. */
-	PAUSE_MS = 40000,
-	PAUSE_EVERY_MS = 60000,
-};
+enum { OBSERVE_MS = 5000 };
 
 bool nat_separates(const struct route_ctx *ctx, const struct uid *peer)
 {
@@ -25,15 +19,17 @@ bool nat_separates(const struct route_ctx *ctx, const struct uid *peer)
 	return member && (member->behind_nat || ctx->nat.is_behind);
 }
 
-bool nat_hides_both(const struct route_ctx *ctx, const struct member_body *peer)
+bool nat_hides_both(const struct route_ctx *ctx, const struct uid *peer)
 {
-	return ctx->nat.is_behind && peer->behind_nat && ctx->settings->probe_port &&
-	       peer->answers_probes;
+	const struct member *member = members_by_uid(&ctx->member->members, peer);
+
+	return member && member->behind_nat && ctx->nat.is_behind;
 }
 
 enum path_slot nat_first_slot(const struct route_ctx *ctx, const struct member_body *peer)
 {
-	if (nat_hides_both(ctx, peer))
+	if (ctx->nat.is_behind && peer->behind_nat && ctx->settings->probe_port &&
+	    peer->answers_probes)
 		return SLOT_NONE;
 	return ctx->nat.is_behind && !peer->behind_nat && peer->outer.ip_len ? SLOT_OUTER
 									     : SLOT_DIRECT;
@@ -57,21 +53,6 @@ struct endpoint nat_first_endpoint(const struct route_ctx *ctx, const struct mem
 	if (nat_first_slot(ctx, &body) == SLOT_OUTER)
 		return nat_outer_endpoint(&body);
 	return endpoint_at(body.vtep_ip, body.wg.key.port);
-}
-
-/* Whether to pause the probes on an unanswered path, so that its NAT mapping expires. When two
- * nodes behind one router compete for a port, the router may map us to a different port from the
- * one that we have announced to our peers. Continuous probing would keep that useless mapping alive
- * for ever. */
-bool nat_pauses(const struct route_ctx *ctx, const struct peer *peer, enum path_slot slot)
-{
-	const struct path_history *history = &peer->paths[slot].history;
-
-	if (!ctx->nat.is_behind || (slot != SLOT_OUTER && slot != SLOT_SEEN) ||
-	    !history->n_waiting || !route_is_past(ctx, peer->prober.compares_until))
-		return false;
-	return route_ms_since(ctx, history->waits_since) % PAUSE_EVERY_MS >=
-	       PAUSE_EVERY_MS - PAUSE_MS;
 }
 
 /* ---- discovering this node's external address */

@@ -11,16 +11,17 @@ void paths_clear(struct peer *peer, enum path_slot slot)
 }
 
 /* Sets the addresses of a direct path. If they have changed, it counts as a new path and its probe
- * results are discarded. */
-static void set_direct(struct peer *peer, enum path_slot slot, struct ip vtep, struct endpoint wg)
+ * results are discarded. Returns true in that case. */
+static bool set_direct(struct peer *peer, enum path_slot slot, struct ip vtep, struct endpoint wg)
 {
 	struct path *path = &peer->paths[slot];
 
 	if (path->kind && ip_eq(&path->vtep, &vtep) && endpoint_eq(&path->wg, &wg))
-		return;
+		return false;
 	paths_clear(peer, slot);
 	if (vtep.len || wg.ip_len)
 		*path = (struct path){ PATH_KIND_DIRECT, .vtep = vtep, .wg = wg };
+	return path->kind;
 }
 
 static enum path_slot find_endpoint(const struct peer *peer, const struct endpoint *at)
@@ -52,8 +53,9 @@ static void list_direct(struct route_ctx *ctx, struct peer *peer, const struct m
 	else
 		paths_clear(peer, SLOT_NATIVE);
 	set_direct(peer, SLOT_DIRECT, body->vtep_ip, endpoint_at(body->vtep_ip, body->wg.key.port));
-	set_direct(peer, SLOT_OUTER, (struct ip){ 0 },
-		   has_nat ? nat_outer_endpoint(body) : (struct endpoint){ 0 });
+	if (set_direct(peer, SLOT_OUTER, (struct ip){ 0 },
+		       has_nat ? nat_outer_endpoint(body) : (struct endpoint){ 0 }))
+		punch_anew(peer);
 	seen = find_endpoint(peer, &peer->paths[SLOT_SEEN].wg);
 	if (peer->chosen == SLOT_SEEN)
 		peer->chosen = seen;

@@ -48,6 +48,7 @@ static struct peer *find_or_add(struct route_ctx *ctx, const struct uid *uid, in
 	peer->uid = *uid;
 	peer->chosen = SLOT_DIRECT;
 	peer->flawed_at = instant_never();
+	punch_anew(peer);
 	peer->verdict.since = ctx->out->now;
 	peer->prober.number = peers->n_probes;
 	peer->prober.due = route_in_ms(ctx, wait_ms);
@@ -139,7 +140,7 @@ void peers_follow_record(struct route_ctx *ctx, const struct uid *uid,
 		return;
 	}
 	nic = native_routing_nic_of(ctx, uid, body);
-	if (nat_hides_both(ctx, body))
+	if (nat_first_slot(ctx, body) == SLOT_NONE)
 		peer = peers_sample(ctx, uid, 0);
 	else if (!mac_is_zero(&nic))
 		peer = find_or_add(ctx, uid, PROBE_FIRST_MS);
@@ -375,6 +376,7 @@ void peers_measure(struct route_ctx *ctx, const struct uid *uid)
 		peer->direction_test.at = ctx->out->now;
 	for (enum path_slot slot = SLOT_NATIVE; slot < SLOT_RELAY && peer_is_relayed(peer); slot++)
 		peer->paths[slot].flaw = FLAW_NONE;
+	punch_join(ctx, peer);
 	/* A TCP fault is reported only after several tests in a row have failed, and a restart
 	 * resets that count. Do not restart while failures are being counted, or an operator's
 	 * repeated requests could delay the verdict for ever. */

@@ -139,6 +139,11 @@ static inline bool peer_is_relayed(const struct peer *peer)
 	return peer && peer->paths[peer->chosen].kind == PATH_KIND_RELAYED;
 }
 
+static inline bool peer_is_direct(const struct peer *peer)
+{
+	return peer->chosen != SLOT_NONE && !peer_is_relayed(peer);
+}
+
 /* ---- paths.c */
 
 /* Rebuilds the peer's list of paths. Falls back to the default path if the chosen one no longer
@@ -213,6 +218,21 @@ void probe_tcp_run(struct route_ctx *ctx, struct peer *peer, const struct path_e
 bool probe_tcp_may_retry(const struct route_ctx *ctx, const struct peer *peer,
 			 const struct path *path);
 void probe_tcp_restart(struct route_ctx *ctx, struct peer *peer);
+
+/* ---- punch.c */
+
+/* Call this at the start of each round of probes. */
+void punch_advance(struct route_ctx *ctx, struct peer *peer);
+/* Makes the next round begin an attempt, because earlier failures no longer count. */
+void punch_anew(struct peer *peer);
+/* Call this for a probe which says that the peer is making an attempt. */
+void punch_join(struct route_ctx *ctx, struct peer *peer);
+bool punch_is_running(const struct route_ctx *ctx, const struct peer *peer);
+/* Whether nothing may be sent on this path until the next attempt. */
+bool punch_pauses(const struct route_ctx *ctx, const struct peer *peer, enum path_slot slot);
+/* Returns the TTL of the packet that takes the place of this path's probes, or 0 to probe it. */
+uint8_t punch_opening_ttl(const struct route_ctx *ctx, const struct peer *peer,
+			  enum path_slot slot);
 
 /* ---- rest.c */
 
@@ -303,13 +323,12 @@ void relay_carry_run(struct route_ctx *ctx);
 /* ---- nat.c */
 
 /* Whether both nodes are behind NAT, so that neither can be expected to reach the other. */
-bool nat_hides_both(const struct route_ctx *ctx, const struct member_body *peer);
+bool nat_hides_both(const struct route_ctx *ctx, const struct uid *peer);
 /* Returns the path that traffic to this peer takes until probes find a better one. */
 enum path_slot nat_first_slot(const struct route_ctx *ctx, const struct member_body *peer);
 struct endpoint nat_outer_endpoint(const struct member_body *peer);
 /* Returns the peer's default WireGuard endpoint, for use while the peer is not being probed. */
 struct endpoint nat_first_endpoint(const struct route_ctx *ctx, const struct member *peer);
-bool nat_pauses(const struct route_ctx *ctx, const struct peer *peer, enum path_slot slot);
 void nat_received(struct route_ctx *ctx, const struct path_ends *ends,
 		  const struct datagram *datagram);
 void nat_run(struct route_ctx *ctx);

@@ -182,13 +182,14 @@ static bool is_of_interest(const struct route_ctx *ctx, const struct peer *peer,
 	bool is_direct = peer->paths[slot].kind == PATH_KIND_DIRECT,
 	     has_nat = nat_separates(ctx, &peer->uid);
 
-	if (!peer_follows_us(ctx, peer) && !(is_direct && has_nat))
+	if ((!peer_follows_us(ctx, peer) && !(is_direct && has_nat)) ||
+	    punch_pauses(ctx, peer, slot))
 		return false;
 	if (slot == SLOT_NATIVE || !route_is_past(ctx, peer->prober.compares_until))
 		return true;
 	if (slot == SLOT_DIRECT && peer->shares_home)
 		return peer->chosen > SLOT_DIRECT;
-	return is_direct && peer_is_relayed(peer);
+	return is_direct && !peer_is_direct(peer);
 }
 
 void probe_forget(struct peer *peer, enum path_slot slot)
@@ -230,6 +231,7 @@ static void send_probe(struct route_ctx *ctx, struct peer *peer, const struct pa
 		.doubts_tcp = peer->tcp.n_failed > 1 && !peer->tcp.is_lost,
 		.needs_direct = !route_is_past(ctx, peer->needed_until) &&
 				!peer_follows_us(ctx, peer),
+		.punches = punch_is_running(ctx, peer),
 		.rouses = !route_is_past(ctx, ctx->peers.asked_until),
 	};
 
@@ -288,15 +290,21 @@ void probe_run(struct route_ctx *ctx, struct peer *peer, const struct path_ends 
 	bool hurries = probe_is_hurried(ctx, peer) && !probe_is_starved(ctx);
 
 	watch_silence(ctx, peer, ends);
+	punch_advance(ctx, peer);
 	if (is_in_trouble(ctx, peer) && !probe_is_starved(ctx))
 		probe_compare(ctx, peer);
 	/* Until the kernel has switched paths, a route probe would only test the old path. */
 	if (peer->trial != TRIAL_AWAITS_ANSWER || move_is_installed(ctx, peer) || !hurries)
 		send_probes(ctx, peer, ends, SLOT_ROUTE, hurries);
 	for (enum path_slot slot = SLOT_NATIVE; slot < SLOTS; slot++) {
-		if (!peer->paths[slot].kind || nat_pauses(ctx, peer, slot))
+		uint8_t ttl = punch_opening_ttl(ctx, peer, slot);
+
+		if (!peer->paths[slot].kind)
 			continue;
-		if (is_of_interest(ctx, peer, slot)) {
+		if (ttl) {
+			send_on_path(ctx, ends, &peer->paths[slot], true,
+				     (struct datagram){ DATAGRAM_BEACON, .ttl = ttl });
+		} else if (is_of_interest(ctx, peer, slot)) {
 			send_probes(ctx, peer, ends, slot, hurries && peer_follows_us(ctx, peer));
 		} else {
 			history_restart(&peer->paths[slot].history);
@@ -457,6 +465,8 @@ static void follow_probe(struct route_ctx *ctx, struct peer *peer, const struct 
 		peer->needed_until = route_in_ms(ctx, 2 * CALM_MS);
 	if (probe->doubts_tcp || probe->needs_direct)
 		peers_wake(ctx, &peer->uid);
+	if (probe->punches)
+		punch_join(ctx, peer);
 	if (probe->in_doubt)
 		probe_hurry(ctx, peer, 3 * HURRIED_MS);
 	if (peer_follows_us(ctx, peer))

@@ -23,7 +23,8 @@ static bool is_settled(const struct route_ctx *ctx, const struct peer *peer)
 	const struct member *member = members_by_uid(&ctx->member->members, &peer->uid);
 	bool is_explained = peer->verdict.unreachable || (member && member->suspicion);
 
-	return !verdict_is_unsettled(ctx, peer) && (!peer->prober.is_silent || is_explained);
+	return !verdict_is_unsettled(ctx, peer) && !punch_is_running(ctx, peer) &&
+	       (!peer->prober.is_silent || is_explained);
 }
 
 bool rest_applies(const struct route_ctx *ctx, const struct peer *peer)

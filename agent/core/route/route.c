@@ -112,7 +112,8 @@ void route_datagram(struct route_ctx *ctx, const struct datagram *datagram)
 		probe_answered(ctx, &ends, datagram);
 		break;
 	case DATAGRAM_BEACON:
-		direction_test_heard(ctx, &ends.member->uid);
+		if (datagram->via != VIA_BARE)
+			direction_test_heard(ctx, &ends.member->uid);
 		break;
 	case DATAGRAM_RELAY:
 		relay_received(ctx, &ends, datagram->relay);

@@ -16,8 +16,8 @@
  * overrides.
  *
  * PATHS. Each peer (peers.c) has a few candidate paths (paths.c): native (without encapsulation),
- * direct to each of its endpoints (nat.c), and through a relay. We can probe any of them without
- * moving pod traffic.
+ * direct to each of its endpoints (nat.c, punch.c), and through a relay. We can probe any of
+ * them without moving pod traffic.
  *
  * PROBES. probe.c probes the route about once a second. If the route is in trouble, it probes the
  * individual paths as well, and it keeps probing any path that it would prefer. A probe counts as
@@ -417,6 +417,13 @@ struct tcp_prober {
 
 void probe_tcp_ended(struct route_ctx *ctx, const struct tcp_test *test);
 
+/* ---- punch.c */
+
+struct punch {
+	struct instant began; /* when the last attempt began; "never" if the first one is due */
+	int64_t pause_ms;     /* from then until the next one */
+};
+
 /* ---- peers.c */
 
 enum {
@@ -466,6 +473,7 @@ struct peer {
 	struct path_history route;
 	struct prober prober;
 	struct tcp_prober tcp;
+	struct punch punch;
 	struct direction_test direction_test;
 	struct path_verdict verdict;
 

@@ -195,7 +195,11 @@ void udp_send(struct udp *udp, const struct udp_datagram *datagram)
 void udp_send_like_wireguard(struct udp *udp, const struct udp_datagram *datagram)
 {
 	(void)set_option(udp->fd, IPPROTO_IP, IP_MTU_DISCOVER, IP_PMTUDISC_DONT);
+	if (datagram->ttl)
+		(void)set_option(udp->fd, IPPROTO_IP, IP_TTL, datagram->ttl);
 	send_datagram(udp->fd, datagram);
+	if (datagram->ttl)
+		(void)set_option(udp->fd, IPPROTO_IP, IP_TTL, -1);
 	(void)set_option(udp->fd, IPPROTO_IP, IP_MTU_DISCOVER, IP_PMTUDISC_PROBE);
 }
 

@@ -18,6 +18,7 @@ struct udp_datagram {
 	struct ip local; /* the source address to send from; empty in a received datagram */
 	struct endpoint remote;
 	uint32_t ifindex;  /* the incoming interface, or the outgoing one (0 for any) */
+	uint8_t ttl;       /* for udp_send_like_wireguard() over IPv4; 0 for the usual one */
 	struct bytes head; /* the start of the payload; we read at most UDP_HEAD_MAX bytes */
 	size_t len;        /* the full payload length; when sending, `head` is padded with zeros */
 	bool backlog; /* we are behind with reading, so the datagram may have waited in the queue */

@@ -9,7 +9,7 @@
 #include "weft/net.h"
 
 enum { UDP_HEADER = 8, IP_AND_UDP = DATAGRAM_SIZE_MIN - DATAGRAM_HEAD_LEN };
-enum { IS_CHOSEN = 1, IN_DOUBT = 2, NEEDS_DIRECT = 4, DOUBTS_TCP = 8, ROUSES = 16 };
+enum { IS_CHOSEN = 1, IN_DOUBT = 2, NEEDS_DIRECT = 4, DOUBTS_TCP = 8, ROUSES = 16, PUNCHES = 32 };
 
 static size_t overhead_of(const struct datagram *datagram)
 {
@@ -34,7 +34,8 @@ static void write_body(struct writer *w, const struct datagram *d)
 				     (d->probe.in_doubt ? IN_DOUBT : 0) |
 				     (d->probe.needs_direct ? NEEDS_DIRECT : 0) |
 				     (d->probe.doubts_tcp ? DOUBTS_TCP : 0) |
-				     (d->probe.rouses ? ROUSES : 0));
+				     (d->probe.rouses ? ROUSES : 0) |
+				     (d->probe.punches ? PUNCHES : 0));
 		break;
 	case DATAGRAM_ANSWER:
 		writer_be32(w, d->answer.number);
@@ -115,6 +116,7 @@ static void read_body(struct reader *r, struct datagram *d)
 		d->probe.in_doubt = flags & IN_DOUBT;
 		d->probe.needs_direct = flags & NEEDS_DIRECT;
 		d->probe.rouses = flags & ROUSES;
+		d->probe.punches = flags & PUNCHES;
 		break;
 	case DATAGRAM_ANSWER:
 		d->answer.number = reader_be32(r);

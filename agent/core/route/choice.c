@@ -14,7 +14,7 @@
  * path.
  *
  * The kinds of path, in order of preference, are native (without encapsulation), a direct tunnel, a
- * tunnel to the external address of the peer's NAT, and a relay. The bounds on a path's loss are
+ * tunnel to the external address of the peer's NAT, a public relay, and a relay in somebody's home. The bounds on a path's loss are
  * those of the confidence interval from history.c.
  */
 #include "core/route/choice.h"
@@ -23,6 +23,8 @@ enum {
 	COST_TUNNEL = 30,
 	COST_OUTER = 10,
 	COST_RELAY = 50,
+	COST_HOME_RELAY =
+		40, /* on top of COST_RELAY: a home's upload is thin, and not ours to use */
 	/* The penalties for latency and for a reduced MTU only break ties. Together they are below
 	 * COST_RELAY, so a healthy direct link always beats a relay. */
 	COST_RTT_MAX = 20,
@@ -43,7 +45,7 @@ static unsigned cost_of_kind(const struct choice_path *path)
 	if (path->kind == PATH_KIND_NATIVE)
 		return 0;
 	if (path->kind == PATH_KIND_RELAYED)
-		return COST_TUNNEL + COST_RELAY;
+		return COST_TUNNEL + COST_RELAY + (path->is_through_home ? COST_HOME_RELAY : 0);
 	return path->is_outer ? COST_TUNNEL + COST_OUTER : COST_TUNNEL;
 }
 

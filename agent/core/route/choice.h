@@ -6,8 +6,9 @@
 #include "core/route/history.h"
 
 struct choice_path {
-	enum path_kind kind; /* PATH_KIND_NONE if there is no such path */
-	bool is_outer;       /* the path leads to the external address of the peer's NAT */
+	enum path_kind kind;  /* PATH_KIND_NONE if there is no such path */
+	bool is_outer;        /* the path leads to the external address of the peer's NAT */
+	bool is_through_home; /* the relay is behind NAT */
 	struct history_loss loss;
 	uint32_t rtt_us;
 	uint16_t mtu; /* the discovered path MTU; 0 if full-size packets pass */

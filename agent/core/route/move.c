@@ -171,6 +171,7 @@ static struct choice_path describe_path(const struct route_ctx *ctx, const struc
 	return (struct choice_path){
 		.kind = is_fresh || slot == peer->chosen ? path->kind : PATH_KIND_NONE,
 		.is_outer = slot == SLOT_OUTER || slot == SLOT_SEEN,
+		.is_through_home = relay_is_at_home(ctx, path),
 		.loss = is_needed ? (struct history_loss){ .most = loss.most } : loss,
 		.rtt_us = history->rtt_us,
 		.mtu = history->sizes.mtu,
@@ -197,6 +198,9 @@ static void choose_path(struct route_ctx *ctx, struct peer *peer)
 	choice = choice_make(SLOTS, paths, peer->chosen);
 	if (choice.needs_probes)
 		probe_hurry(ctx, peer, HURRY_MS);
+	/* A working relay gives no other reason to keep the spare until it has proved stable. */
+	if (choice.needs_probes && present->is_through_home)
+		probe_compare(ctx, peer);
 	move_to_slot(ctx, peer, (enum path_slot)choice.path);
 }
 

@@ -305,6 +305,8 @@ enum { RELAY_CARRY_MS = 15000 };
 /* Whether this node may reach `peer` through `relay`. A relay whose member record has not arrived
  * yet is assumed to be willing. */
 bool relay_fits(const struct route_ctx *ctx, const struct uid *peer, const struct uid *relay);
+/* Whether this path leads through a relay that is behind NAT. */
+bool relay_is_at_home(const struct route_ctx *ctx, const struct path *path);
 /* Returns true if TCP fails on our own link to the relay. */
 bool relay_loses_tcp(const struct route_ctx *ctx, const struct uid *relay);
 /* Call this in each probe round. It searches for a relay if the pair needs one. */

@@ -31,6 +31,7 @@ enum {
 	/* Nodes behind NAT make poor relays, so they are asked only once an outage has lasted this
 	 * long. */
 	HOMES_AFTER_MS = 2000,
+	PUBLIC_AGAIN_MS = 120000, /* after a public relay has proved worse than one at home */
 	CUT_PROBES = 32,
 	HOSTS_APART_MS = 15000,
 	HOSTS_AGAIN_MS = 60000,
@@ -121,6 +122,20 @@ static unsigned curable_loss(const struct route_ctx *ctx, const struct peer *pee
 	return loss >= PROBE_TROUBLE ? loss : 0;
 }
 
+bool relay_is_at_home(const struct route_ctx *ctx, const struct path *path)
+{
+	const struct member *relay = members_by_uid(&ctx->member->members, &path->relay);
+
+	return path->kind == PATH_KIND_RELAYED && relay && relay->behind_nat;
+}
+
+/* Whether to look for a public relay, although the one in somebody's home works. */
+static bool wants_public_relay(const struct route_ctx *ctx, const struct peer *peer)
+{
+	return peer_follows_us(ctx, peer) && relay_is_at_home(ctx, &peer->paths[peer->chosen]) &&
+	       route_is_past(ctx, peer->public_relay_at);
+}
+
 bool relay_loses_tcp(const struct route_ctx *ctx, const struct uid *relay)
 {
 	const struct peer *leg = peers_find(&ctx->peers, relay);
@@ -161,14 +176,17 @@ static void search_relay(struct route_ctx *ctx, struct peer *peer, const struct 
 				      .loss_percent = (uint8_t)(loss / 10) };
 	int n_left = loss == HISTORY_ALL && !ends->member->suspicion ? ASKS_URGENT : 1;
 
-	if (!loss || !ctx->settings->uses_relays || !ends->member->uses_relays)
+	if ((!loss && !wants_public_relay(ctx, peer)) || !ctx->settings->uses_relays ||
+	    !ends->member->uses_relays)
 		return;
+	if (!loss) /* a relay offers its help only if that would at least halve the loss */
+		ask.loss_percent = PROBE_TROUBLE / 10;
 	if (peer->relay_cursor == 0)
 		peer->relay_cursor = (size_t)prng_below(&ctx->node->prng, members->n);
 	for (size_t i = 0; i < members->n && i < SCANNED_MAX && n_left > 0; i++) {
 		const struct member *relay = members->slots[peer->relay_cursor++ % members->n];
 
-		if (is_worth_asking(ctx, peer, relay)) {
+		if (is_worth_asking(ctx, peer, relay) && (loss || !relay->behind_nat)) {
 			send_through(ctx, ends, &relay->uid, ask);
 			n_left--;
 		}
@@ -237,7 +255,9 @@ static void receive_from_peer(struct route_ctx *ctx, struct peer *peer,
 		probe_compare(ctx, peer);
 		probe_now(ctx, peer);
 	} else if (message.step == RELAY_OFFER && peer->prober.number - message.number < AGE_MAX &&
-		   curable_loss(ctx, peer)) {
+		   (curable_loss(ctx, peer) || wants_public_relay(ctx, peer))) {
+		if (!curable_loss(ctx, peer))
+			peer->public_relay_at = route_in_ms(ctx, PUBLIC_AGAIN_MS);
 		add_spare(ctx, peer, relay, message.mtu);
 		retest_chosen(ctx, peer);
 		probe_hurry(ctx, peer, TRY_MS);

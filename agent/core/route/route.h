@@ -467,6 +467,8 @@ struct peer {
 	struct instant needed_until;
 	enum relay_reason reason; /* why the pair is relayed; published in our member record */
 	size_t relay_cursor;      /* where in the member list the search for a relay continues */
+	/* While a node behind NAT is the relay: the earliest time to try a public one again. */
+	struct instant public_relay_at;
 	/* Timers with which relay.c tests whether the two hosts can still connect directly. */
 	struct instant host_due, host_dial_at;
 

@@ -173,7 +173,7 @@ void dial_greeted(struct member_ctx *ctx, const struct conn *conn, const struct 
 	bool says_none = uuid_is_zero(&hello->cluster);
 
 	ctx->dial.changed = true;
-	if (conn->listens.ip_len == ctx->node->underlay_len)
+	if (conn->listens.ip_len == ctx->node->underlay_len && !conn->in_tunnel)
 		cache_endpoint(&ctx->dial.cache, &conn->listens);
 	for (size_t i = 0; i < ctx->dial.n; i++) {
 		struct dial_target *target = &ctx->dial.targets[i];
@@ -332,8 +332,32 @@ bool member_is_offered_cluster(const struct member_ctx *ctx)
 
 /* ---- choosing whom to dial */
 
-/* Returns the address at which to dial the member. It is empty if the member is behind a different
- * NAT from ours, which would not let our connection in. */
+/* Nodes behind NAT cannot dial each other, and exchange their news through a public node. While we
+ * have none, we dial them through the tunnel, whose direct paths outlast that node. At other times
+ * such connections would only add their heartbeats to every home's traffic. */
+static bool dials_in_tunnel(const struct member_ctx *ctx)
+{
+	if (!node_is_behind_nat(ctx->node))
+		return false;
+	FOR_EACH_CONN (conn, &ctx->conns) {
+		const struct member *member = members_by_uid(&ctx->members, &conn->uid);
+
+		if (conn_is_lasting(conn) && member && !member->behind_nat)
+			return false;
+	}
+	return true;
+}
+
+static struct endpoint overlay_endpoint(const struct member_ctx *ctx, const struct uid *uid,
+					uint32_t ip)
+{
+	return node_owns_address(ctx->node, uid, ip)
+		       ? endpoint_at(ip_from4(ip), ctx->settings->port)
+		       : (struct endpoint){ 0 };
+}
+
+/* Returns the address at which to dial the member. It may be empty if the member is behind a
+ * different NAT from ours, which would not let our connection in. */
 static struct endpoint address_of(const struct member_ctx *ctx, const struct member *member)
 {
 	struct ip own = endpoint_ip(&ctx->node->outer), outer;
@@ -343,7 +367,11 @@ static struct endpoint address_of(const struct member_ctx *ctx, const struct mem
 		return members_control(member);
 	gossip_body(ctx, member, &body);
 	outer = endpoint_ip(&body.outer);
-	if (!outer.len || ip_eq(&outer, &own))
+	if (outer.len && ip_eq(&outer, &own))
+		return body.control;
+	if (body.behind_nat && dials_in_tunnel(ctx))
+		return overlay_endpoint(ctx, &member->uid, body.overlay_ip);
+	if (!outer.len)
 		return body.control;
 	return body.behind_nat ? (struct endpoint){ 0 } : endpoint_at(outer, body.control.port);
 }
@@ -681,6 +709,23 @@ static void dial_peers(struct member_ctx *ctx, enum conn_want want)
 	}
 }
 
+/* Only a member's record says which of its blocks has its overlay address, so we try them all. */
+static bool dial_row_in_tunnel(struct member_ctx *ctx, const struct peer_row *row)
+{
+	for (uint32_t block = 0; block < ctx->view->n_blocks; block++) {
+		struct endpoint at = overlay_endpoint(ctx, &row->uid,
+						      ctx->settings->range.ip + block * BLOCK_SIZE +
+							      BLOCK_NODE_OFFSET);
+
+		if (due(ctx, &at) &&
+		    worth_dialling(ctx, &(struct member){ .uid = row->uid }, &at)) {
+			dial(ctx, &at, CONN_WANT_HIGH)->meant = row->uid;
+			return true;
+		}
+	}
+	return false;
+}
+
 /* Dials a member whose record we lack, at the address in its ledger row. Records are not saved to
  * disk, so after a power cut we have none, and the peers whose addresses we saved may stay down. */
 static void dial_unheard_row(struct member_ctx *ctx)
@@ -698,6 +743,9 @@ static void dial_unheard_row(struct member_ctx *ctx)
 
 		if (row->status != PEER_ATTACHED || members_by_uid(&ctx->members, &row->uid))
 			continue;
+		if (dials_in_tunnel(ctx) && prng_below(&ctx->node->prng, 2) &&
+		    dial_row_in_tunnel(ctx, row))
+			return;
 		if (row->endpoint.ip_len == ctx->node->underlay_len && due(ctx, &row->endpoint) &&
 		    worth_dialling(ctx, &(struct member){ .uid = row->uid }, &row->endpoint)) {
 			dial(ctx, &row->endpoint, CONN_WANT_HIGH)->meant = row->uid;
@@ -949,6 +997,22 @@ static void close_surplus_conn(struct member_ctx *ctx)
 	conn_bye(least, BYE_REBALANCE, "it has enough connections", ctx->out);
 }
 
+/* Closes our connections through the tunnel as soon as there is a better way. We may have dialled
+ * a public node there, before we had its record. */
+static void leave_tunnel(struct member_ctx *ctx)
+{
+	FOR_EACH_CONN (conn, &ctx->conns) {
+		const struct member *member = members_by_uid(&ctx->members, &conn->uid);
+		struct endpoint best;
+
+		if (!conn->in_tunnel || !conn->dialled || conn->state != CONN_UP || !member)
+			continue;
+		best = address_of(ctx, member);
+		if (!endpoint_eq(&best, &conn->remote))
+			conn_bye(conn, BYE_REBALANCE, "it has a way outside the tunnel", ctx->out);
+	}
+}
+
 /* When the table of targets is full, evicting an address discards its back-off. If all dials failed
  * immediately, we would then cycle through a large cluster without a pause. To prevent that, we
  * dial no members until the evicted address's back-off would have ended. */
@@ -966,6 +1030,7 @@ static void choose_dials(struct member_ctx *ctx, size_t up)
 	bool members = may_dial_members(ctx);
 
 	close_surplus_conn(ctx);
+	leave_tunnel(ctx);
 	dial_forget(ctx);
 	if (backpressure_awaits_admission(ctx))
 		return;

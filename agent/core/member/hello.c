@@ -330,13 +330,17 @@ static struct endpoint where_it_listens(const struct member_ctx *ctx, const stru
 
 static void learn(struct member_ctx *ctx, struct conn *conn, const struct hello *hello)
 {
+	struct ip remote = endpoint_ip(&conn->remote);
+
 	conn->uid = hello->uid;
 	conn->ticket = hello->ticket;
 	memcpy(conn->name, hello->name, sizeof(conn->name));
 	conn->incarnation = hello->incarnation;
 	conn->listens = where_it_listens(ctx, conn, hello);
 	conn->declares = hello->listen;
-	conn->is_direct = !conn->proxied && ip_eq(&hello->seen, &conn->local);
+	conn->in_tunnel = remote.len == 4 &&
+			  node_owns_address(ctx->node, &conn->uid, ip_to4(&remote));
+	conn->is_direct = !conn->proxied && !conn->in_tunnel && ip_eq(&hello->seen, &conn->local);
 	duplicate_id_mark_conns(ctx, &conn->uid);
 	conn->has_version = hello->ledger_version;
 	if (!conn->dialled)

@@ -219,7 +219,8 @@ struct conn {
 	bool greeted;
 	bool refused; /* we have rejected the peer's HELLO */
 	bool was_up;
-	bool proxied; /* a neighbour forwards this connection, so `remote` is not the peer */
+	bool proxied;   /* a neighbour forwards this connection, so `remote` is not the peer */
+	bool in_tunnel; /* the connection is between the two nodes' overlay addresses */
 	/* The number of bytes that we have forwarded to this peer on behalf of other agents since
 	 * its send queue was last empty. proxy.c stops forwarding at a limit, so that the queue
 	 * cannot grow without bound. */

@@ -44,7 +44,8 @@ static const struct conn *next_neighbour(struct member_ctx *ctx, uint32_t n_trie
 	for (size_t i = n_tries % 2 == 0; i <= ctx->conns.n && ctx->conns.n > 0; i++) {
 		const struct conn *conn = ctx->conns.items[(ctx->proxy.turn + i) % ctx->conns.n];
 
-		if (conn_is_lasting(conn) && (conn->translated || !node_is_behind_nat(ctx->node)) &&
+		if (conn_is_lasting(conn) &&
+		    (conn->translated || conn->in_tunnel || !node_is_behind_nat(ctx->node)) &&
 		    ledger_member(ctx->view, &conn->uid)) {
 			ctx->proxy.turn += i;
 			return conn;

@@ -53,7 +53,9 @@ static void list_direct(struct route_ctx *ctx, struct peer *peer, const struct m
 	else
 		paths_clear(peer, SLOT_NATIVE);
 	set_direct(peer, SLOT_DIRECT, body->vtep_ip, endpoint_at(body->vtep_ip, body->wg.key.port));
-	if (set_direct(peer, SLOT_OUTER, (struct ip){ 0 },
+	/* An agent that restarts while the public node is down cannot learn its outer endpoint. */
+	if ((body->outer.ip_len || peer->chosen != SLOT_OUTER) &&
+	    set_direct(peer, SLOT_OUTER, (struct ip){ 0 },
 		       has_nat ? nat_outer_endpoint(body) : (struct endpoint){ 0 }))
 		punch_anew(peer);
 	seen = find_endpoint(peer, &peer->paths[SLOT_SEEN].wg);

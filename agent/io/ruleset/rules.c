@@ -277,7 +277,7 @@ enum device {
 	MIRROR, /* this and MIRROR_PEER are the two ends of the mirror's veth pair */
 	MIRROR_PEER,
 };
-enum port { WG, VXLAN, PROBES };
+enum port { WG, VXLAN, PROBES, AGENT };
 
 enum keyword {
 	END,
@@ -327,7 +327,7 @@ enum keyword {
 	ASKS_TOO_OFTEN, /* the sending pod exceeds DNS_PER_SECOND */
 	LONGER_THAN_A_QUERY,
 	BARE_PROBE,
-	TCP_PROBE,
+	TCP_DPORT,
 	/* The destination is one of Weft's ports; this match is slow, so put it last. */
 	TO_WEFT_PORT,
 	TCP_SYN,
@@ -415,7 +415,8 @@ static const struct row {
 	{ "from_pods", "a pod's own address", ALWAYS,
 	  { { SENDER_OWNS, IP_SADDR }, { ACCEPT } } },
 	{ "from_pods", "the mirror returns a TCP probe", ALWAYS,
-	  { { IIF, MIRROR_PEER }, { TCP_PROBE }, { FROM_OVERLAY_IP }, { REFLECT }, { ACCEPT } } },
+	  { { IIF, MIRROR_PEER }, { TCP_DPORT, PROBES }, { FROM_OVERLAY_IP }, { REFLECT },
+	    { ACCEPT } } },
 	{ "from_pods", "the mirror returns nothing else", ALWAYS,
 	  { { IIF, MIRROR_PEER }, { DROP } } },
 	{ "from_pods", "not the pod's own address", ALWAYS,
@@ -584,9 +585,14 @@ static const struct row {
 	{ "input", "WireGuard's packets from a relay", ENCRYPTION,
 	  { { DADDR, OVERLAY_IP }, { UDP_DPORT, WG }, { IIF, OVERLAY }, { FROM_OVERLAY_IP },
 	    { ACCEPT } } },
-	/* The following rules protect the node's DNS server and Weft's ports. Agents and tunnels
-	 * use underlay addresses only, so a packet from the pod range or from the tunnel cannot be
-	 * from an agent. */
+	/* Homes have no other way to each other while their public node is down. WireGuard has
+	 * verified the source, and `check_nat` on the sender keeps its containers from using it. */
+	{ "input", "an agent dials through the tunnel", ENCRYPTION,
+	  { { TCP_DPORT, AGENT }, { IIF, WIREGUARD }, { SADDR, RANGE }, { FROM_OVERLAY_IP },
+	    { DADDR, OVERLAY_IP }, { ACCEPT } } },
+	/* The following rules protect the node's DNS server and Weft's ports. Apart from the above,
+	 * agents and tunnels use underlay addresses only, so a packet from the pod range or from
+	 * the tunnel cannot be from an agent. */
 	{ "input", "weft-dns serves only this node and its pods", NAMES,
 	  { { TO_WEFT_DNS, IPPROTO_UDP }, { IIF, VETH, NOT }, { IIF, LO, NOT },
 	    { JUMP, .chain = "to_weft_dns" } } },
@@ -818,7 +824,7 @@ static const struct row {
 	  { { TO_PORT_53, IPPROTO_TCP }, { DADDR, HOSTS_DNS }, { DNAT_TO_WEFT_DNS, LOOPBACK } } },
 
 	{ "mirror_prerouting", "another node tests TCP", ALWAYS,
-	  { { TCP_PROBE }, { DADDR, OVERLAY_IP }, { SADDR, RANGE }, { FROM_OVERLAY_IP },
+	  { { TCP_DPORT, PROBES }, { DADDR, OVERLAY_IP }, { SADDR, RANGE }, { FROM_OVERLAY_IP },
 	    { DNAT_TO_MIRROR } } },
 
 	{ "host_ports_prerouting", "hostPorts", DUAL,
@@ -924,6 +930,9 @@ static const struct row {
 	  { { CT_DIRECTION, IP_CT_DIR_ORIGINAL }, { CT_STATUS, IPS_SRC_NAT },
 	    { IIF, NO_DEVICE, NOT }, { OIF, VETH, NOT }, { OIF, OVERLAY, NOT }, { TO_WEFT_PORT },
 	    { COUNT_DROP, DROP_NOT_NODE } } },
+	{ "check_nat", "other nodes' Weft ports are closed to SNAT", ALWAYS,
+	  { { CT_DIRECTION, IP_CT_DIR_ORIGINAL }, { TCP_DPORT, AGENT }, { IIF, NO_DEVICE, NOT },
+	    { OIF, OVERLAY }, { TO_OVERLAY_IP }, { COUNT_DROP, DROP_NOT_NODE } } },
 	/* A pod on node A could send to a Service on this node that leads to node B's VXLAN port. A
 	 * masquerades the packet, so if we forwarded it without SNAT, B would accept it as a tunnel
 	 * packet from A. */
@@ -1275,7 +1284,7 @@ static uint16_t port_of(struct builder *b, enum port which)
 {
 	const struct ruleset_settings *settings = b->settings;
 	uint16_t wg = settings->relaying ? settings->config->wg_port : settings->wg_port;
-	uint16_t port = which == WG ? wg : settings->port;
+	uint16_t port = which == WG ? wg : which == AGENT ? settings->peer_port : settings->port;
 
 	if (port == 0)
 		b->incomplete = true;
@@ -1358,8 +1367,8 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 		nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, UDP_PAYLOAD, 1, NFT_REG_1);
 		nft_compare(rule, IS, &(uint8_t){ DATAGRAM_BARE_MARK }, 1);
 		break;
-	case TCP_PROBE:
-		nft_match_dport(rule, IPPROTO_TCP, port_of(b, PROBES));
+	case TCP_DPORT:
+		nft_match_dport(rule, IPPROTO_TCP, port_of(b, step->operand));
 		break;
 	case TO_WEFT_PORT:
 		load_protocol_and_port(rule, NFT_REG32_00);

@@ -11,6 +11,7 @@ import pytest
 
 from wefttest import NotYet, lines, names, traffic, wait_until
 from wefttest.lines import FULL_CONE, SYMMETRIC, Cloud, Home, Lines
+from wefttest.services import add_engine
 from wefttest.verdicts import path_of
 from wefttest.vm import encrypted
 
@@ -108,6 +109,17 @@ def test_agents_restart_without_the_public_node(net):
 
 def test_pod_reaches_no_agent_while_the_agents_use_the_tunnel(net):
     assert_no_pod_reaches_an_agent(net.nodes[2:4])
+
+
+def test_container_of_a_bridge_cannot_dial_as_its_node(net):
+    """The host masquerades it, so it has the only source address that the other node accepts."""
+    _, _, n3, n4, _ = net.nodes
+    own, other = (traffic.Dial(place, n4, "tcp/6785", n4.overlay_address())
+                  for place in (n3, add_engine(n3)))
+    with other.start() as refused, own.start() as allowed:
+        assert select.select([], [allowed], [], 30)[1]
+        assert own.outcome(allowed) is traffic.Outcome.OPEN
+        assert not select.select([], [refused], [], traffic.GRACE_S)[1]
 
 
 def test_public_node_relays_again_when_it_returns(net):

@@ -94,7 +94,9 @@ static void print_peers(struct arena *arena, const Weft__Local__Status *status, 
 		if (encrypts)
 			add_encryption(&table, peer);
 		print_table_cell(&table, "ADDRESS", "%s%s", *peer->underlay ? peer->underlay : "-",
-				 peer->behind_nat ? " (NAT)" : "");
+				 !peer->behind_nat             ? ""
+				 : strchr(peer->underlay, ':') ? " (firewall)"
+							       : " (NAT)");
 		if (!status->election || status->election->store != LEDGER_IN_KUBERNETES)
 			print_table_cell(&table, "ROLE", "%s", peer->manager ? "manager" : "-");
 		if (verbose) {

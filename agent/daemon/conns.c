@@ -194,10 +194,10 @@ static void on_accepted(void *arg, struct tcp_conn *tcp, const struct endpoint *
 		tcp_hangup(tcp, 0, "this node has no secret yet");
 		return;
 	}
-	/* If our underlay is IPv4, no peer needs to connect over IPv6. Refuse such connections,
-	 * because the operator may have protected this port with firewall rules for IPv4 only. */
-	if (from->ip_len == 16 && agent->underlay.ip.len == 4) {
-		tcp_hangup(tcp, 0, "this node's underlay is IPv4");
+	/* Unless we announce an IPv6 address, no peer needs to connect over IPv6. Refuse such
+	 * connections, because the operator may have firewall rules for IPv4 only. */
+	if (from->ip_len == 16 && agent->underlay.ip.len == 4 && !agent->underlay.other_ip.len) {
+		tcp_hangup(tcp, 0, "this node has no public IPv6 address");
 		return;
 	}
 	conn = add_conn(agent, unused_accepted_id(agent), from);

@@ -243,7 +243,7 @@ void agent_dataplane_check_underlay(struct agent *agent)
 	if (is.have == was->have && ip_eq(&is.ip, &was->ip) && is.ifindex == was->ifindex &&
 	    is.mtu == was->mtu && mac_eq(&is.nic, &was->nic) && is.link_len == was->link_len &&
 	    is.carrier_changes == was->carrier_changes && ip_eq(&is.advertised, &was->advertised) &&
-	    strcmp(is.dev, was->dev) == 0)
+	    ip_eq(&is.other_ip, &was->other_ip) && strcmp(is.dev, was->dev) == 0)
 		return;
 	*was = is;
 	agent_event(agent, &(struct event){ .type = EVENT_UNDERLAY, .underlay = was });

@@ -12,8 +12,7 @@ enum { TRAFFIC_MS = 1000 };
 
 struct agent_probes {
 	struct udp udp; /* the probe socket; open if config.probe_port is set */
-	/* The socket for probes sent outside the tunnel on an IPv6 underlay. It is open if udp6.six
-	 * is set. */
+	/* The socket for probes sent outside the tunnel over IPv6. It is open if udp6.six is set. */
 	struct udp udp6;
 	struct tcp_probes tcp;
 	struct loop_timer traffic;
@@ -132,7 +131,8 @@ void agent_probes_send(struct agent *agent, const struct datagram *datagram)
 	struct udp_datagram sent = { datagram->local, datagram->remote, .ttl = datagram->ttl,
 				     .head = { head, sizeof(head) } };
 
-	if (agent->underlay.ip.len == 16 && !probes->udp6.six)
+	if ((agent->underlay.ip.len == 16 || agent->underlay.other_ip.len == 16) &&
+	    !probes->udp6.six)
 		open_udp6(agent);
 	if (datagram->type == DATAGRAM_PROBE)
 		stamped.probe.stamp_us = stamp_now_us();

@@ -216,6 +216,7 @@ struct want_nexthop {
 	bool standby;
 	bool keepalive; /* send WireGuard keepalives, because one end is behind NAT */
 	struct want_via via;
+	bool is_other_family; /* VXLAN cannot reach `dst`, so the peer has only WireGuard */
 	/* The peer's WireGuard settings. While its address (`dst`) is unknown, we keep whichever
 	 * WireGuard peer the kernel already has for its blocks. */
 	struct want_wg_peer wg;

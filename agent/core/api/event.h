@@ -83,6 +83,9 @@ struct underlay {
 	struct ip ip;
 	/* The --advertise address, of the same family as `ip`. If unset, other nodes use `ip`. */
 	struct ip advertised;
+	/* The device's public address of the other family, if it has one. Only WireGuard and the
+	 * agents' connections use it. */
+	struct ip other_ip;
 	uint32_t ifindex;
 	char dev[IFNAME_LEN_MAX + 1];
 	uint32_t mtu;

@@ -215,6 +215,7 @@ struct member_body {
 	uint64_t nonce;
 	struct endpoint control; /* the TCP address on which the agent listens */
 	struct ip vtep_ip;       /* the underlay address of its tunnel; empty if not known yet */
+	struct ip other_ip;      /* its public address of the other family, if any */
 	uint32_t overlay_ip;     /* its overlay address; 0 if it has none yet */
 	uint32_t mtu;            /* its underlay MTU; 0 if not known yet */
 	struct key_ids keys;     /* the ids of the keys in the node's cluster secret */

@@ -355,6 +355,20 @@ static inline bool ip_is_host(const struct ip *ip)
 	return (b[0] != 0 || b[1] != 0) && b[0] != 0xff && (b[0] != 0xfe || (b[1] & 0xc0) != 0x80);
 }
 
+/* Whether the address belongs to the ranges of RFC 1918 or RFC 4193. */
+static inline bool ip_is_private(const struct ip *ip)
+{
+	return ip_prefix_has((struct ip_prefix){ { { 10 }, 4 }, 8 }, ip) ||
+	       ip_prefix_has((struct ip_prefix){ { { 172, 16 }, 4 }, 12 }, ip) ||
+	       ip_prefix_has((struct ip_prefix){ { { 192, 168 }, 4 }, 16 }, ip) ||
+	       ip_prefix_has((struct ip_prefix){ { { 0xfc }, 16 }, 7 }, ip);
+}
+
+static inline bool ip_is_public(const struct ip *ip)
+{
+	return ip->len > 0 && ip_is_host(ip) && !ip_is_private(ip);
+}
+
 /* Returns the name of the address family whose addresses are `len` bytes long. */
 static inline const char *ip_family_name(uint8_t len)
 {

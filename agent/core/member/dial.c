@@ -361,9 +361,10 @@ static struct endpoint overlay_endpoint(const struct member_ctx *ctx, const stru
 static struct endpoint address_of(const struct member_ctx *ctx, const struct member *member)
 {
 	struct ip own = endpoint_ip(&ctx->node->outer), outer;
+	bool has_our_family = member->control_ip_len == ctx->node->underlay_len;
 	struct member_body body;
 
-	if (!member->behind_nat && !node_is_behind_nat(ctx->node))
+	if (!member->behind_nat && !node_is_behind_nat(ctx->node) && has_our_family)
 		return members_control(member);
 	gossip_body(ctx, member, &body);
 	outer = endpoint_ip(&body.outer);
@@ -371,8 +372,11 @@ static struct endpoint address_of(const struct member_ctx *ctx, const struct mem
 		return body.control;
 	if (body.behind_nat && dials_in_tunnel(ctx))
 		return overlay_endpoint(ctx, &member->uid, body.overlay_ip);
+	if (!has_our_family && body.other_ip.len && !body.behind_nat)
+		return endpoint_at(body.other_ip, body.control.port);
 	if (!outer.len)
-		return body.control;
+		return body.behind_nat && body.control.ip_len == 16 ? (struct endpoint){ 0 }
+								    : body.control;
 	return body.behind_nat ? (struct endpoint){ 0 } : endpoint_at(outer, body.control.port);
 }
 
@@ -688,6 +692,18 @@ bool dial_is_reached(const struct member_ctx *ctx, const struct dial_target *tar
 	       (target->answered || node_in_cluster(ctx->node));
 }
 
+/* A name often has an address of each family. Only a connection in our underlay's family shows
+ * whether we are behind NAT, so the other must not take its place. */
+static bool is_second_choice(const struct member_ctx *ctx, const struct dial_target *target)
+{
+	for (size_t i = 0; target->endpoint.ip_len != ctx->node->underlay_len && i < ctx->dial.n;
+	     i++)
+		if (ctx->dial.targets[i].configured &&
+		    ctx->dial.targets[i].endpoint.ip_len == ctx->node->underlay_len)
+			return true;
+	return false;
+}
+
 /* Dials the --peer addresses. All agents may have the same --peer, so if it has no free slots, we
  * do not retry it while we have enough other connections. */
 static void dial_peers(struct member_ctx *ctx, enum conn_want want)
@@ -703,7 +719,7 @@ static void dial_peers(struct member_ctx *ctx, enum conn_want want)
 		if (!target.configured || (all_full && !target.why && is_in_ring(ctx, &target)))
 			continue;
 		if (!dial_is_reached(ctx, &target) && !is_spared(ctx, &target) &&
-		    due(ctx, &target.endpoint))
+		    !is_second_choice(ctx, &target) && due(ctx, &target.endpoint))
 			dial(ctx, &target.endpoint,
 			     is_in_ring(ctx, &target) ? want : CONN_WANT_HIGH);
 	}

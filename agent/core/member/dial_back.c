@@ -4,10 +4,48 @@
  * blocked can still dial out, and so appears healthy. If a node has no incoming connection, it
  * therefore asks a connected peer to dial it back. That peer just opens a TCP connection, and
  * reports the result.
+ *
+ * With a public IPv6 address, a blocked port is normal: it is what every home's router does in
+ * place of NAT. Such a node counts as behind NAT, so that others do not rely on reaching it.
  */
 #include "core/member/private.h"
 
-enum { FIRST_MS = 10000, AGAIN_MS = 6000, CANDIDATE_MS = 30000, FAILURES = 3 };
+enum {
+	FIRST_MS = 10000,
+	AGAIN_MS = 6000,
+	CANDIDATE_MS = 30000,
+	BEHIND_FIREWALL_MS = 120000,
+	FAILURES = 3
+};
+
+static bool may_have_home_firewall(const struct member_ctx *ctx)
+{
+	return ctx->node->underlay.ip.len == 16 && ip_is_public(&ctx->node->underlay.ip);
+}
+
+static void count_failures(struct member_ctx *ctx, uint32_t failures)
+{
+	bool is_closed = failures >= FAILURES;
+
+	ctx->dial_back.failures = failures;
+	if (!may_have_home_firewall(ctx) || ctx->node->nat_seen == is_closed ||
+	    (failures > 0 && !is_closed))
+		return;
+	ctx->node->nat_seen = is_closed;
+	gossip_self_changed(ctx);
+	out_event(ctx->out, TRACE_INFO, "other nodes %s",
+		  is_closed ? "cannot connect to this one -> treated as if it were behind NAT"
+			    : "can connect to this one -> no longer behind a firewall");
+}
+
+static bool is_dialled_from_outside(const struct member_ctx *ctx)
+{
+	FOR_EACH_CONN (conn, &ctx->conns)
+		if (conn->state == CONN_UP && !conn->dialled && !conn->in_tunnel &&
+		    !(conn->proxied && may_have_home_firewall(ctx)))
+			return true;
+	return false;
+}
 
 void dial_back_run(struct member_ctx *ctx)
 {
@@ -16,9 +54,14 @@ void dial_back_run(struct member_ctx *ctx)
 
 	if (!instant_reached(ctx->out->now, test->due))
 		return;
-	test->due = instant_add_ms(ctx->out->now, AGAIN_MS);
-	if (ctx->conns.n == 0 || !node_own_row(ctx->node) || node_is_behind_nat(ctx->node) ||
-	    conns_count(&ctx->conns, CONN_UP, false) > 0) {
+	test->due = instant_add_ms(ctx->out->now,
+				   node_is_behind_nat(ctx->node) ? BEHIND_FIREWALL_MS : AGAIN_MS);
+	if (is_dialled_from_outside(ctx)) {
+		count_failures(ctx, 0);
+		return;
+	}
+	if (ctx->conns.n == 0 || !node_own_row(ctx->node) ||
+	    (node_is_behind_nat(ctx->node) && !may_have_home_firewall(ctx))) {
 		test->failures = 0;
 		return;
 	}
@@ -42,7 +85,7 @@ void dial_back_answered(struct member_ctx *ctx, const struct conn *conn, bool re
 	if (conn->id != test->asked)
 		return;
 	test->asked = 0;
-	test->failures = reached ? 0 : test->failures + 1;
+	count_failures(ctx, reached ? 0 : test->failures + 1);
 	if (reached)
 		test->due = instant_add_ms(ctx->out->now, CANDIDATE_MS);
 }
@@ -54,7 +97,7 @@ void dial_back_excuse(struct member_ctx *ctx)
 
 bool dial_back_fails(const struct member_ctx *ctx)
 {
-	return ctx->dial_back.failures >= FAILURES;
+	return ctx->dial_back.failures >= FAILURES && !node_is_behind_nat(ctx->node);
 }
 
 /* ---- dialling a peer back at its request */

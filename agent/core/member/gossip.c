@@ -104,6 +104,7 @@ void gossip_own_body(const struct member_ctx *ctx, struct member_body *ret)
 		.nonce = ctx->settings->nonce,
 		.control = node_listen(ctx->node),
 		.vtep_ip = node_underlay_ip(ctx->node),
+		.other_ip = ctx->node->underlay.other_ip,
 		.mtu = ctx->node->underlay.mtu,
 		.keys = ctx->keys.ids,
 		.facts = ctx->settings->facts,

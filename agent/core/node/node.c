@@ -73,6 +73,15 @@ struct ip node_underlay_ip(const struct node_ctx *ctx)
 	return underlay->advertised.len > 0 ? underlay->advertised : underlay->ip;
 }
 
+struct ip node_source_ip(const struct node_ctx *ctx, uint8_t ip_len)
+{
+	const struct underlay *underlay = &ctx->underlay;
+
+	if (underlay->ip.len == ip_len)
+		return underlay->ip;
+	return underlay->other_ip.len == ip_len ? underlay->other_ip : (struct ip){ 0 };
+}
+
 struct endpoint node_listen(const struct node_ctx *ctx)
 {
 	if (!ctx->underlay.have) /* messages cannot carry a port without an address */

@@ -136,7 +136,9 @@ struct node_ctx {
 	 * underlay, even across a reboot, and is 0 if this node has never had one. */
 	uint32_t last_mtu;
 
-	bool nat_seen; /* a trusted peer has seen our connection come from a translated address */
+	/* A trusted peer has seen our connection come from a translated address. With IPv6, a
+	 * firewall that refuses connections counts as NAT (member/dial_back.c). */
+	bool nat_seen;
 	/* We have had a connection to a member without NAT, which shows that we are on the
 	 * cluster's private network (route/lan.c). */
 	bool lan_proven;
@@ -198,6 +200,9 @@ bool node_has_moved(const struct node_ctx *ctx);
 struct endpoint node_listen(const struct node_ctx *ctx);
 /* Returns the underlay address that this node advertises to others; empty if it has none. */
 struct ip node_underlay_ip(const struct node_ctx *ctx);
+/* Returns the address from which this node sends to addresses of this length; empty if it has none
+ * of that family. */
+struct ip node_source_ip(const struct node_ctx *ctx, uint8_t ip_len);
 /* Returns the largest pod packet that VXLAN or WireGuard can carry over an underlay with this MTU
  * and address family, or 0 if the headers leave no room. */
 uint32_t node_transport_mtu(uint32_t underlay_mtu, uint8_t ip_len, enum transport transport);

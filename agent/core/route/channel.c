@@ -85,7 +85,10 @@ void channel_send(struct route_ctx *ctx, const struct path_ends *ends, struct da
 	datagram.cookie = ends->peer_nonce & DATAGRAM_COOKIE_MASK;
 	datagram.from_ip = ends->own_ip;
 	datagram.to_ip = ends->peer_ip;
-	datagram.local = is_to_relay ? ip_from4(ends->own_ip) : ctx->node->underlay.ip;
+	datagram.local = is_to_relay ? ip_from4(ends->own_ip)
+				     : node_source_ip(ctx->node, remote.len);
+	if (remote.len && !datagram.local.len)
+		return;
 	datagram.to_mac = uid_mac(&ends->member->uid);
 	memcpy(datagram.mac_key, channel_to(ctx, ends)->send_key, sizeof(datagram.mac_key));
 	out_add(ctx->out, ACTION_DATAGRAM)->datagram =

@@ -7,7 +7,7 @@
 
 struct choice_path {
 	enum path_kind kind;  /* PATH_KIND_NONE if there is no such path */
-	bool is_outer;        /* the path leads to the external address of the peer's NAT */
+	bool is_outer;        /* a direct path to another address than the peer's own */
 	bool is_through_home; /* the relay is behind NAT */
 	struct history_loss loss;
 	uint32_t rtt_us;

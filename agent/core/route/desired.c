@@ -31,6 +31,9 @@ uint16_t route_mtu_to(const struct route_ctx *ctx, const struct uid *uid)
 	announced = (uint16_t)paths_mtu(
 		ctx, uid, peer ? peer->paths[peer->chosen].kind : PATH_KIND_DIRECT,
 		node_transport_mtu(member->mtu, member->vtep_len, wg_transport_to(ctx, uid)));
+	/* The MTU of our WireGuard device leaves no room for the longer header of IPv6. */
+	if (peer && ctx->node->underlay.other_ip.len == 16 && wg_is_used(ctx, uid))
+		announced = paths_full_size(ctx, member, &peer->paths[peer->chosen]);
 	if (announced < PATH_MTU_MIN)
 		announced = PATH_MTU_MIN;
 	return learnt != 0 && learnt < announced ? learnt : announced;

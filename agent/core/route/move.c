@@ -29,7 +29,7 @@ static void log_move(struct route_ctx *ctx, const struct peer *peer, enum path_s
 	const char *name = node_name_of(ctx->node, &peer->uid), *dev = ctx->node->underlay.dev;
 
 	if (peer_is_relayed(peer))
-		out_event(ctx->out, nat_separates(ctx, &peer->uid) ? TRACE_INFO : TRACE_WARN,
+		out_event(ctx->out, paths_are_apart(ctx, &peer->uid) ? TRACE_INFO : TRACE_WARN,
 			  "the direct path to %s fails -> relayed through %s", name,
 			  relay_name_to(ctx, &peer->uid));
 	else if (from >= SLOT_RELAY)
@@ -170,7 +170,7 @@ static struct choice_path describe_path(const struct route_ctx *ctx, const struc
 
 	return (struct choice_path){
 		.kind = is_fresh || slot == peer->chosen ? path->kind : PATH_KIND_NONE,
-		.is_outer = slot == SLOT_OUTER || slot == SLOT_SEEN,
+		.is_outer = slot > SLOT_DIRECT && slot < SLOT_RELAY,
 		.is_through_home = relay_is_at_home(ctx, path),
 		.loss = is_needed ? (struct history_loss){ .most = loss.most } : loss,
 		.rtt_us = history->rtt_us,

@@ -26,8 +26,23 @@ bool nat_hides_both(const struct route_ctx *ctx, const struct uid *peer)
 	return member && member->behind_nat && ctx->nat.is_behind;
 }
 
+struct endpoint nat_other_endpoint(const struct route_ctx *ctx, const struct member_body *peer)
+{
+	bool is_usable = node_source_ip(ctx->node, peer->other_ip.len).len && peer->wg.key.port;
+
+	return is_usable ? endpoint_at(peer->other_ip, peer->wg.key.port) : (struct endpoint){ 0 };
+}
+
+/* IPv6 has no NAT, so both nodes know the right endpoint even if a firewall stands in between. */
 enum path_slot nat_first_slot(const struct route_ctx *ctx, const struct member_body *peer)
 {
+	if (peer->vtep_ip.len != ctx->node->underlay_len && peer->wg.key.port) {
+		if (nat_other_endpoint(ctx, peer).ip_len)
+			return SLOT_OTHER_FAMILY;
+		return ctx->node->underlay.other_ip.len ? SLOT_DIRECT : SLOT_NONE;
+	}
+	if (peer->vtep_ip.len == 16)
+		return SLOT_DIRECT;
 	if (ctx->nat.is_behind && peer->behind_nat && ctx->settings->probe_port &&
 	    peer->answers_probes)
 		return SLOT_NONE;
@@ -52,6 +67,8 @@ struct endpoint nat_first_endpoint(const struct route_ctx *ctx, const struct mem
 	gossip_body(ctx->member, peer, &body);
 	if (nat_first_slot(ctx, &body) == SLOT_OUTER)
 		return nat_outer_endpoint(&body);
+	if (nat_first_slot(ctx, &body) == SLOT_OTHER_FAMILY)
+		return nat_other_endpoint(ctx, &body);
 	return endpoint_at(body.vtep_ip, body.wg.key.port);
 }
 
@@ -123,7 +140,7 @@ void nat_run(struct route_ctx *ctx)
 		route_underlay_changed(ctx);
 		route_node_changed(ctx);
 	}
-	if (!instant_reached(ctx->out->now, ctx->nat.observe_at))
+	if (!instant_reached(ctx->out->now, ctx->nat.observe_at) || ctx->node->underlay_len != 4)
 		return;
 	if (ctx->nat.is_behind || (!ctx->node->outer.ip_len && !ctx->node->underlay.advertised.len))
 		observe_self(ctx);

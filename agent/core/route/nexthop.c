@@ -71,19 +71,6 @@ static uint32_t run_around(const struct nexthops *nexthops, uint32_t block)
 	return run;
 }
 
-/* Returns true if this peer should be installed in the kernel. Its underlay address must be of the
- * tunnel's address family. It must also be outside the pod range, because the firewall accepts
- * tunnel packets from that address, and a pod could otherwise pose as a member
- * (io/ruleset/rules.c). */
-static bool is_listed(const struct nexthops *nexthops, const struct nexthop *nexthop)
-{
-	if (nexthop && nexthop->dst.len)
-		return nexthop->dst.len == nexthops->dst_len &&
-		       !prefix_has(nexthops->range, ip_to4(&nexthop->dst));
-	return nexthop && nexthop->first != NEXTHOPS_NO_BLOCK &&
-	       !uid_eq(&nexthop->uid, &nexthops->self);
-}
-
 static size_t index_of_transport(const struct nexthops *nexthops, const struct uid *uid)
 {
 	return VEC_LOWER_BOUND(nexthops->n_transports, i,
@@ -113,6 +100,25 @@ static const struct nexthop_transport *transport_of_nexthop(const struct nexthop
 		       : &tunnel;
 }
 
+static bool is_only_wireguard(const struct nexthop_transport *transport)
+{
+	return transport->transport == TRANSPORT_WG && transport->sealed;
+}
+
+/* Returns true if this peer should be installed in the kernel. Its underlay address must be of the
+ * tunnel's address family, unless we reach it only through WireGuard. It must also be outside the
+ * pod range, because the firewall accepts tunnel packets from that address, and a pod could
+ * otherwise pose as a member (io/ruleset/rules.c). */
+static bool is_listed(const struct nexthops *nexthops, const struct nexthop *nexthop)
+{
+	if (nexthop && nexthop->dst.len)
+		return (nexthop->dst.len == nexthops->dst_len ||
+			is_only_wireguard(transport_of_nexthop(nexthops, nexthop))) &&
+		       !prefix_has(nexthops->range, ip_to4(&nexthop->dst));
+	return nexthop && nexthop->first != NEXTHOPS_NO_BLOCK &&
+	       !uid_eq(&nexthop->uid, &nexthops->self);
+}
+
 static bool describe_nexthop(const struct nexthops *nexthops, const struct nexthop *nexthop,
 			     struct want_nexthop *ret)
 {
@@ -134,6 +140,7 @@ static bool describe_nexthop(const struct nexthops *nexthops, const struct nexth
 	ret->sealed = transport->sealed;
 	ret->standby = transport->standby;
 	ret->via = transport->via;
+	ret->is_other_family = nexthop->dst.len && nexthop->dst.len != nexthops->dst_len;
 	ret->keepalive = nexthops->keepalive;
 	ret->wg = transport->wg;
 	return true;

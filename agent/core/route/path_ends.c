@@ -10,7 +10,8 @@ bool path_ends_find(const struct route_ctx *ctx, const struct uid *uid, struct p
 	struct member_body body;
 
 	if (!ctx->settings->probe_port || !member || uid_eq(uid, &ctx->settings->uid) ||
-	    !ctx->node->underlay.have || member->vtep_len != ctx->node->underlay.ip.len ||
+	    !ctx->node->underlay.have || !member->vtep_len ||
+	    (member->vtep_len != ctx->node->underlay.ip.len && !wg_is_used(ctx, uid)) ||
 	    wg_transport_to(ctx, uid) == TRANSPORT_NONE || !node_own_row(ctx->node) ||
 	    !ledger_member(ctx->view, uid) ||
 	    !node_owns_address(ctx->node, &ctx->settings->uid, own_ip))

@@ -34,7 +34,7 @@ static enum path_slot find_endpoint(const struct peer *peer, const struct endpoi
 
 enum path_slot paths_learn_endpoint(struct route_ctx *ctx, struct peer *peer, struct endpoint at)
 {
-	if (!find_endpoint(peer, &at)) {
+	if (!find_endpoint(peer, &at) && nat_separates(ctx, &peer->uid)) {
 		set_direct(peer, SLOT_SEEN, (struct ip){ 0 }, at);
 		route_member_changed(ctx, &peer->uid);
 	}
@@ -53,6 +53,7 @@ static void list_direct(struct route_ctx *ctx, struct peer *peer, const struct m
 	else
 		paths_clear(peer, SLOT_NATIVE);
 	set_direct(peer, SLOT_DIRECT, body->vtep_ip, endpoint_at(body->vtep_ip, body->wg.key.port));
+	set_direct(peer, SLOT_OTHER_FAMILY, (struct ip){ 0 }, nat_other_endpoint(ctx, body));
 	/* An agent that restarts while the public node is down cannot learn its outer endpoint. */
 	if ((body->outer.ip_len || peer->chosen != SLOT_OUTER) &&
 	    set_direct(peer, SLOT_OUTER, (struct ip){ 0 },
@@ -161,6 +162,23 @@ enum path_slot paths_find(const struct route_ctx *ctx, const struct peer *peer,
 	return name.kind && peer->paths[slot].kind == name.kind ? slot : SLOT_NONE;
 }
 
+bool paths_are_apart(const struct route_ctx *ctx, const struct uid *uid)
+{
+	const struct member *member = members_by_uid(&ctx->member->members, uid);
+
+	return member && (nat_separates(ctx, uid) ||
+			  (member->vtep_len && member->vtep_len != ctx->node->underlay_len));
+}
+
+bool paths_lack_family(const struct route_ctx *ctx, const struct member *member)
+{
+	const struct peer *peer = peers_find(&ctx->peers, &member->uid);
+
+	return ctx->node->underlay.have && member->vtep_len &&
+	       member->vtep_len != ctx->node->underlay_len &&
+	       (!wg_is_used(ctx, &member->uid) || (peer && peer->chosen == SLOT_NONE));
+}
+
 /* ---- MTUs and endpoints for the kernel */
 
 bool paths_cross_internet(const struct route_ctx *ctx, const struct uid *uid)
@@ -188,12 +206,14 @@ uint16_t paths_full_size(const struct route_ctx *ctx, const struct member *peer,
 {
 	uint32_t mtu = peer->mtu < ctx->node->underlay.mtu ? peer->mtu : ctx->node->underlay.mtu;
 	enum transport transport = wg_transport_to(ctx, &peer->uid);
-	uint32_t size = node_transport_mtu(mtu, peer->vtep_len, transport);
+	bool may_use_ipv6 = ctx->node->underlay.other_ip.len == 16 &&
+			    paths_cross_internet(ctx, &peer->uid);
+	uint32_t size = node_transport_mtu(mtu, may_use_ipv6 ? 16 : peer->vtep_len, transport);
 
 	/* WireGuard pads packets to a multiple of 16 bytes, up to the MTU of the sender's device.
 	 * If the nodes' MTUs differ, padding by the node with the higher MTU could make a packet
 	 * too large for the other, so round down to a size that needs no padding. */
-	if (transport == TRANSPORT_WG && peer->mtu != ctx->node->underlay.mtu)
+	if (transport == TRANSPORT_WG && (peer->mtu != ctx->node->underlay.mtu || may_use_ipv6))
 		size -= size % 16;
 	size = paths_mtu(ctx, &peer->uid, path->kind, size);
 	return size > DATAGRAM_SIZE_MIN ? (uint16_t)size : DATAGRAM_SIZE_MIN;
@@ -209,7 +229,7 @@ struct want_via paths_via(const struct route_ctx *ctx, const struct uid *uid)
 		via.spare = peer->paths[paths_spare_slot(peer)].vtep;
 	if (peer_is_relayed(peer))
 		via.relay = peer->paths[peer->chosen].vtep;
-	if (peer_is_relayed(peer) || nat_separates(ctx, uid))
+	if ((peer && peer->chosen > SLOT_DIRECT) || paths_are_apart(ctx, uid))
 		via.wg = peer ? peer->paths[peer->chosen].wg : nat_first_endpoint(ctx, member);
 	return via;
 }

@@ -216,7 +216,8 @@ void peers_resume(struct route_ctx *ctx, const struct uid *uid, const struct fou
 		path.kind = PATH_KIND_RELAYED;
 		path.relay = *relay;
 		gossip_self_changed(ctx->member);
-	} else if (path.wg.ip_len && ctx->nat.is_behind) {
+	} else if (path.wg.ip_len &&
+		   (ctx->nat.is_behind || path.wg.ip_len != ctx->node->underlay_len)) {
 		slot = SLOT_SEEN;
 	}
 	peer = slot || is_small ? find_or_add(ctx, uid, slot ? 0 : PROBE_FIRST_MS) : NULL;

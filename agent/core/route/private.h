@@ -161,8 +161,8 @@ struct path_name paths_name(const struct route_ctx *ctx, const struct path *path
 enum path_slot paths_find_relay(const struct peer *peer, const struct uid *relay);
 enum path_slot paths_find(const struct route_ctx *ctx, const struct peer *peer,
 			  struct path_name name);
-/* Returns the direct path to an endpoint at which we have seen the peer through a NAT, and adds
- * that path if it is new. */
+/* Returns the direct path to an endpoint at which we have seen the peer. A new one is added if NAT
+ * explains it; otherwise the result is SLOT_NONE. */
 enum path_slot paths_learn_endpoint(struct route_ctx *ctx, struct peer *peer, struct endpoint at);
 /* Whether the packets for this peer may pass lines whose MTU neither node knows. */
 bool paths_cross_internet(const struct route_ctx *ctx, const struct uid *uid);
@@ -329,6 +329,8 @@ bool nat_hides_both(const struct route_ctx *ctx, const struct uid *peer);
 /* Returns the path that traffic to this peer takes until probes find a better one. */
 enum path_slot nat_first_slot(const struct route_ctx *ctx, const struct member_body *peer);
 struct endpoint nat_outer_endpoint(const struct member_body *peer);
+/* Returns the peer's WireGuard endpoint in its other address family, if we can send there. */
+struct endpoint nat_other_endpoint(const struct route_ctx *ctx, const struct member_body *peer);
 /* Returns the peer's default WireGuard endpoint, for use while the peer is not being probed. */
 struct endpoint nat_first_endpoint(const struct route_ctx *ctx, const struct member *peer);
 void nat_received(struct route_ctx *ctx, const struct path_ends *ends,

@@ -455,9 +455,9 @@ static void follow_probe(struct route_ctx *ctx, struct peer *peer, const struct 
 	enum path_slot slot = paths_find(ctx, peer, probe->path);
 	struct ip source = endpoint_ip(&datagram->remote);
 
-	if (slot == SLOT_DIRECT && datagram->via == VIA_BARE && nat_separates(ctx, &peer->uid) &&
+	if (slot == SLOT_DIRECT && datagram->via == VIA_BARE &&
 	    !prefix_has(ctx->settings->range, ip_to4(&source)))
-		slot = paths_learn_endpoint(ctx, peer, datagram->remote);
+		slot = paths_learn_endpoint(ctx, peer, datagram->remote) ?: slot;
 	peer->prober.peer_loss_percent = probe->loss_percent;
 	if (probe->doubts_tcp && peer_follows_us(ctx, peer) && !peer->tcp.number)
 		peer->tcp.due = instant_min(peer->tcp.due, route_in_ms(ctx, CALM_MS));

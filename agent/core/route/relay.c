@@ -306,7 +306,7 @@ static enum relay_reason find_reason(const struct route_ctx *ctx, const struct p
 	bool is_cut = direct->history.n_lost_in_row >= CUT_PROBES;
 
 	if (!peer_is_relayed(peer) || !peer_follows_us(ctx, peer) ||
-	    nat_separates(ctx, &peer->uid) || peer->tcp.is_lost || direct->flaw == FLAW_SILENT)
+	    paths_are_apart(ctx, &peer->uid) || peer->tcp.is_lost || direct->flaw == FLAW_SILENT)
 		return RELAY_REASON_NONE;
 	if (direct->flaw && !is_cut)
 		return direct->flaw == FLAW_NO_TCP ? RELAY_REASON_NO_TCP

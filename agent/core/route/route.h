@@ -339,9 +339,10 @@ enum path_slot {
 	SLOT_NONE,              /* stands for "no path"; this slot is always empty */
 	SLOT_ROUTE = SLOT_NONE, /* for probes that follow the route, not a specific path */
 	SLOT_NATIVE,
-	SLOT_DIRECT, /* the path to the peer's own address */
-	SLOT_OUTER,  /* the path to the external NAT address in the peer's member record */
-	SLOT_SEEN,   /* the path to the source address that we see on the peer's probes */
+	SLOT_DIRECT,       /* the path to the peer's own address */
+	SLOT_OTHER_FAMILY, /* the path to its public address of the other family, usually IPv6 */
+	SLOT_OUTER,        /* the path to the external NAT address in the peer's member record */
+	SLOT_SEEN,         /* the path to the source address that we see on the peer's probes */
 	SLOT_RELAY,
 	SLOT_OTHER_RELAY,
 	SLOTS
@@ -375,6 +376,12 @@ struct path {
 };
 
 struct want_via paths_via(const struct route_ctx *ctx, const struct uid *uid);
+
+/* Whether it is no fault if the two nodes cannot reach each other directly, because NAT separates
+ * them or their underlays are of different families. */
+bool paths_are_apart(const struct route_ctx *ctx, const struct uid *uid);
+/* Whether the peer's underlay is of the other address family, and no path bridges the gap. */
+bool paths_lack_family(const struct route_ctx *ctx, const struct member *member);
 
 /* ---- move.c */
 

@@ -16,7 +16,6 @@
 
 #include <stdlib.h>
 
-#include "base/array.h"
 #include "base/vec.h"
 #include "weft/net.h"
 
@@ -52,16 +51,8 @@ static void follow_self(struct route_ctx *ctx)
  * its customers. */
 bool wg_is_public(const struct config *settings, struct ip address)
 {
-	static const struct ip_prefix private_networks[] = {
-		{ { { 10 }, 4 }, 8 },
-		{ { { 172, 16 }, 4 }, 12 },
-		{ { { 192, 168 }, 4 }, 16 },
-		{ { { 0xfc }, 16 }, 7 },
-	};
-
-	for (size_t i = 0; i < ARRAY_SIZE(private_networks); i++)
-		if (ip_prefix_has(private_networks[i], &address))
-			return false;
+	if (ip_is_private(&address))
+		return false;
 	for (size_t i = 0; i < settings->trusted.n; i++)
 		if (ip_prefix_has(settings->trusted.items[i], &address))
 			return false;

@@ -68,7 +68,7 @@ static bool is_failing(const struct status_ctx *ctx, const struct uid *uid)
 {
 	const struct path_verdict *path = verdict_find(ctx->route, uid);
 
-	if (relay_name_to(ctx->route, uid) && !nat_separates(ctx->route, uid))
+	if (relay_name_to(ctx->route, uid) && !paths_are_apart(ctx->route, uid))
 		return true;
 	if (!path || path_code(path) == QUERY_PATH_UNKNOWN)
 		return false;

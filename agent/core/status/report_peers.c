@@ -51,17 +51,16 @@ static void show_liveness(struct status_ctx *ctx, const struct member *member,
 			  Weft__Local__Peer *peer)
 {
 	const struct peer_row *helper =
-		nat_separates(ctx->route, &member->uid)
+		paths_are_apart(ctx->route, &member->uid)
 			? NULL
 			: failure_detector_path_fault(ctx->member, &member->uid);
-	bool other_family = ctx->node->underlay.have && member->vtep_len &&
-			    member->vtep_len != ctx->node->underlay_len;
+	bool other_family = paths_lack_family(ctx->route, member);
 
 	peer->state = suspicions_liveness(ctx->member, member, ctx->out->now);
 	if (suspicions_presence(ctx->member, &member->uid) == LIVENESS_REMOVED)
 		peer->state = LIVENESS_REMOVED;
 	peer->since_ms = (uint64_t)instant_diff_ms(ctx->out->now, member->since);
-	peer->tcp_blocked = helper && !member->suspicion && !other_family;
+	peer->tcp_blocked = helper && !member->suspicion;
 	if (member->suspicion)
 		peer->why = out_text(ctx->out, "%s could not reach its agent; its routes stay",
 				     ledger_member(ctx->view, &member->suspicion->reporter)->name);
@@ -122,7 +121,7 @@ static void show_member(struct status_ctx *ctx, const struct member *member,
 	peer->connection = !up           ? PEER_CONN_NONE
 			   : up->dialled ? PEER_CONN_DIALLED
 					 : PEER_CONN_ACCEPTED;
-	if (!up && !nat_separates(ctx->route, &member->uid) &&
+	if (!up && !paths_are_apart(ctx->route, &member->uid) &&
 	    conns_count(&ctx->member->conns, CONN_UP, true) < CONN_DIALLED_WANTED)
 		peer->why = "no connection: retrying every few seconds; its routes stay";
 	peer->clock_known = up && up->clock_known;

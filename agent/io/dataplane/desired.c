@@ -256,8 +256,8 @@ void dataplane_wanted_of_nexthop(const struct dataplane *dp, const struct want_n
 						     nexthop->mac));
 	/* A peer behind another NAT may have the same private address as this node, and is then
 	 * reachable only through WireGuard. It gets no FDB entry, since that would send its VXLAN
-	 * packets back to ourselves. */
-	if (!ip_eq(&nexthop->dst, &dp->want.tunnel.local_ip))
+	 * packets back to ourselves. Nor does a peer whose address is of the other family. */
+	if (!ip_eq(&nexthop->dst, &dp->want.tunnel.local_ip) && !nexthop->is_other_family)
 		emit_neigh(&to, (struct rtnl_neigh){ .family = AF_BRIDGE,
 						     .state = NUD_PERMANENT,
 						     .flags = NTF_SELF,

@@ -73,10 +73,11 @@ uint8_t host_family(const struct underlay_config *config)
 		return config->node_ip.len > 0 ? config->node_ip.len : config->advertise.len;
 	if (config->of_node.len > 0)
 		return config->of_node.len;
-	for (size_t i = 0; i < config->n_peers; i++)
-		if (config->peers[i].ip_len == 4)
-			return 4;
-	return config->n_peers > 0 ? 16 : config->last_ip_len;
+	/* Peers of both families, as from a name with two addresses, leave the choice to us. */
+	for (size_t i = 1; i < config->n_peers; i++)
+		if (config->peers[i].ip_len != config->peers[0].ip_len)
+			return config->last_ip_len;
+	return config->n_peers > 0 ? config->peers[0].ip_len : config->last_ip_len;
 }
 
 static bool in_range(const struct choice *choice, const struct ip *ip)
@@ -256,13 +257,18 @@ static void explain_unused_default(struct choice *choice, const struct rtnl_addr
 			 link->name);
 }
 
+/* We find the default route by looking up this address. It is reserved for documentation (RFC 9637
+ * for IPv6), so no more specific route should match. */
+static struct ip somewhere_outside(uint8_t ip_len)
+{
+	return ip_len == 16 ? (struct ip){ { 0x3f, 0xff, [15] = 1 }, 16 }
+			    : ip_from4(RTNL_SOMEWHERE_OUTSIDE);
+}
+
 static bool choose_by_routes(struct choice *choice, struct netlink *nl)
 {
-	/* We find the default route by looking up this address. It is reserved for documentation
-	 * (RFC 9637), so no more specific route should match. */
-	static const struct ip outside6 = { { 0x3f, 0xff, [15] = 1 }, 16 };
-	const struct rtnl_address *out = source_towards(
-		choice, nl, choice->ip_len == 16 ? outside6 : ip_from4(RTNL_SOMEWHERE_OUTSIDE));
+	const struct rtnl_address *out =
+		source_towards(choice, nl, somewhere_outside(choice->ip_len));
 	const struct rtnl_address *first = first_usable(choice, 0);
 
 	for (size_t i = 0; i < choice->config->n_peers; i++) {
@@ -326,6 +332,20 @@ static bool choose_in_family(struct choice *choice, struct netlink *nl, uint8_t 
 	return choose_by_routes(choice, nl);
 }
 
+/* Takes the source that the kernel prefers, even a temporary one. WireGuard will send from it, and
+ * a peer's firewall admits only packets from the address to which that peer has sent. */
+static struct ip find_other_ip(struct netlink *nl, const struct underlay *underlay)
+{
+	struct rtnl_route route;
+
+	if (!underlay->have ||
+	    rtnl_find_route(nl, somewhere_outside(underlay->ip.len == 4 ? 16 : 4), &route, NULL) <
+		    0 ||
+	    route.oif != underlay->ifindex || !ip_is_public(&route.src))
+		return (struct ip){ 0 };
+	return route.src;
+}
+
 void host_underlay(struct netlink *nl, const struct underlay_config *config, struct underlay *ret)
 {
 	struct choice choice = { .config = config, .ret = ret };
@@ -338,6 +358,7 @@ void host_underlay(struct netlink *nl, const struct underlay_config *config, str
 		refuse_underlay(&choice, "%.200s", err.text);
 	else if (!choose_in_family(&choice, nl, ip_len ? ip_len : 4) && ip_len == 0)
 		choose_in_family(&choice, nl, 16);
+	ret->other_ip = find_other_ip(nl, ret);
 	free(choice.links.items);
 	free(choice.addresses.items);
 }

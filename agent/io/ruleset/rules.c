@@ -657,7 +657,7 @@ static const struct row {
 	  { { UDP_DPORT, WG }, { BARE_PROBE }, { SET_DPORT, PROBES } } },
 	{ "wg_input", "the peer has moved away from this path", RELAYING,
 	  { { UDP_DPORT, WG }, { SOURCE_IN, NFT_STALE_WG_ENDPOINTS }, { DROP } } },
-	{ "wg_input", "the peer has moved away from this path", RELAYING | IPV6_UNDERLAY,
+	{ "wg_input", "the peer has moved away from this path", RELAYING,
 	  { { UDP_DPORT, WG }, { SOURCE_IN, NFT_STALE_WG_ENDPOINTS6 }, { DROP } } },
 
 	/* A node must not pose as another node's pods, so the source address inside a VXLAN packet

@@ -244,6 +244,7 @@ static const struct pb_field member_body_fields[] = {
 	{ FIELD(MEMBER_BODY, is_relay, is_relay), PB_BOOL },
 	{ FIELD(MEMBER_BODY, behind_nat, behind_nat), PB_BOOL },
 	{ FIELD(MEMBER_BODY, outer, outer), PB_ENDPOINT },
+	{ FIELD(MEMBER_BODY, other_ip, other_ip), PB_IP },
 	{ FIELD(MEMBER_BODY, relays, relays), PB_BLOB, .max = RELAYED_PEERS_MAX * RELAY_ENTRY_LEN },
 	{ LIST(MEMBER_BODY, faults, faults, n_faults), PB_MESSAGE, .table = &path_fault_table },
 };
@@ -261,6 +262,8 @@ static bool decode_member_body(struct pb_decoder *d, const void *pb, void *ours)
 	    !decode_host_ip(d, &from->overlay_ip4, "MemberBody.overlay_ip4", 4, &overlay_ip))
 		return false;
 	ret->overlay_ip = ip_to4(&overlay_ip);
+	if (ret->other_ip.len == ret->vtep_ip.len || !ip_is_public(&ret->other_ip))
+		ret->other_ip = (struct ip){ 0 };
 	/* `nic` is the MAC address to which we send the member's pod traffic when no tunnel is
 	 * needed. Ignore a multicast address, because the switch would flood that traffic to every
 	 * host on the link. */

@@ -72,7 +72,68 @@ struct endpoint nat_first_endpoint(const struct route_ctx *ctx, const struct mem
 	return endpoint_at(body.vtep_ip, body.wg.key.port);
 }
 
+/*
+ * ---- sharing a home with the node whose ports are forwarded
+ *
+ * All nodes send from the same port, and a router gives its mapping to whoever sends first. After
+ * a restart of the router that could be us. A distant home's packets for the forwarded port would
+ * then come here, and that home would lose its only public node. So we leave the internet to that
+ * node, the "door", which relays for us across the LAN.
+ */
+
+/* Whether we have no way to the internet but the router that has this address. From inside a home,
+ * we learn no outer address at all, or the router's own, or its address on the LAN. */
+static bool is_inside(const struct route_ctx *ctx, struct ip router)
+{
+	struct ip own = endpoint_ip(&ctx->node->outer);
+
+	if (!ip_is_private(&ctx->node->underlay.ip) || ctx->node->underlay.advertised.len)
+		return false;
+	if (!ctx->nat.is_behind)
+		return !own.len;
+	return ip_is_private(&own) || ip_eq(&own, &router);
+}
+
+static void set_door(struct route_ctx *ctx, struct uid door)
+{
+	if (uid_eq(&door, &ctx->nat.door))
+		return;
+	ctx->nat.door = door;
+	for (size_t i = 0; i < ctx->peers.n; i++)
+		paths_refresh(ctx, ctx->peers.items[i]);
+}
+
+/* We keep a door whose public address changes, since that is when the mappings are at stake. */
+void nat_follow_record(struct route_ctx *ctx, const struct uid *uid, const struct member_body *body)
+{
+	struct ip outer = body ? endpoint_ip(&body->outer) : (struct ip){ 0 };
+	bool is_own = uid_eq(uid, &ctx->settings->uid);
+	bool is_door = body && !body->behind_nat && ip_is_public(&outer);
+
+	if (is_own ? is_door : uid_eq(uid, &ctx->nat.door) && (!body || body->behind_nat))
+		set_door(ctx, (struct uid){ 0 });
+	else if (!is_own && is_door && uid_is_zero(&ctx->nat.door) && is_inside(ctx, outer))
+		set_door(ctx, *uid);
+}
+
+bool nat_is_reserved(const struct route_ctx *ctx, const struct endpoint *to)
+{
+	struct ip ip = endpoint_ip(to);
+
+	return !uid_is_zero(&ctx->nat.door) && ip.len == 4 && ip_is_public(&ip);
+}
+
 /* ---- discovering this node's external address */
+
+/* Whether our question to a neighbour's public address has turned round in our common router. A
+ * node that is not behind NAT would pass for a public one if it announced such an address. */
+static bool is_hairpin(const struct route_ctx *ctx, const struct datagram *answer)
+{
+	struct ip seen = endpoint_ip(&answer->seen_at), asked = endpoint_ip(&answer->remote);
+
+	return !ctx->nat.is_behind &&
+	       (ip_eq(&seen, &asked) || (ip_is_private(&seen) && ip_is_public(&asked)));
+}
 
 void nat_received(struct route_ctx *ctx, const struct path_ends *ends,
 		  const struct datagram *datagram)
@@ -87,7 +148,7 @@ void nat_received(struct route_ctx *ctx, const struct path_ends *ends,
 						.seen_at = datagram->remote, .via = VIA_BARE,
 						.remote = datagram->remote });
 	} else if (uid_eq(&ends->member->uid, &ctx->nat.asked) && ip_is_host(&ip) &&
-		   datagram->seen_at.port) {
+		   datagram->seen_at.port && !is_hairpin(ctx, datagram)) {
 		if (!endpoint_eq(&ctx->node->outer, &datagram->seen_at))
 			gossip_self_changed(ctx->member);
 		ctx->node->outer = datagram->seen_at;
@@ -135,6 +196,7 @@ void nat_run(struct route_ctx *ctx)
 	if (ctx->nat.is_behind != node_is_behind_nat(ctx->node)) {
 		ctx->nat.is_behind = !ctx->nat.is_behind;
 		ctx->nat.observe_at = ctx->out->now;
+		ctx->nat.door = (struct uid){ 0 };
 		wg_address_changed(ctx);
 		peers_follow_all(ctx);
 		route_underlay_changed(ctx);

@@ -44,6 +44,7 @@ enum path_slot paths_learn_endpoint(struct route_ctx *ctx, struct peer *peer, st
 static void list_direct(struct route_ctx *ctx, struct peer *peer, const struct member_body *body)
 {
 	struct ip outer = endpoint_ip(&body->outer), own = endpoint_ip(&ctx->node->outer);
+	struct endpoint outer_wg = nat_outer_endpoint(body);
 	bool has_nat = nat_separates(ctx, &peer->uid);
 	enum path_slot seen;
 
@@ -54,15 +55,16 @@ static void list_direct(struct route_ctx *ctx, struct peer *peer, const struct m
 		paths_clear(peer, SLOT_NATIVE);
 	set_direct(peer, SLOT_DIRECT, body->vtep_ip, endpoint_at(body->vtep_ip, body->wg.key.port));
 	set_direct(peer, SLOT_OTHER_FAMILY, (struct ip){ 0 }, nat_other_endpoint(ctx, body));
+	if (!has_nat || nat_is_reserved(ctx, &outer_wg))
+		paths_clear(peer, SLOT_OUTER);
 	/* An agent that restarts while the public node is down cannot learn its outer endpoint. */
-	if ((body->outer.ip_len || peer->chosen != SLOT_OUTER) &&
-	    set_direct(peer, SLOT_OUTER, (struct ip){ 0 },
-		       has_nat ? nat_outer_endpoint(body) : (struct endpoint){ 0 }))
+	else if ((outer_wg.ip_len || peer->chosen != SLOT_OUTER) &&
+		 set_direct(peer, SLOT_OUTER, (struct ip){ 0 }, outer_wg))
 		punch_anew(peer);
 	seen = find_endpoint(peer, &peer->paths[SLOT_SEEN].wg);
 	if (peer->chosen == SLOT_SEEN)
 		peer->chosen = seen;
-	if (!has_nat || seen != SLOT_SEEN)
+	if (!has_nat || seen != SLOT_SEEN || nat_is_reserved(ctx, &peer->paths[SLOT_SEEN].wg))
 		paths_clear(peer, SLOT_SEEN);
 	peer->shares_home = outer.len && ip_eq(&outer, &own);
 }

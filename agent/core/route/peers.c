@@ -131,6 +131,7 @@ void peers_follow_record(struct route_ctx *ctx, const struct uid *uid,
 	struct peer *peer = peers_find(&ctx->peers, uid);
 	struct mac nic;
 
+	nat_follow_record(ctx, uid, body);
 	if (uid_eq(uid, &ctx->settings->uid))
 		return;
 	paths_refresh_through(ctx, uid);

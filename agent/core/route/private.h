@@ -333,6 +333,12 @@ struct endpoint nat_outer_endpoint(const struct member_body *peer);
 struct endpoint nat_other_endpoint(const struct route_ctx *ctx, const struct member_body *peer);
 /* Returns the peer's default WireGuard endpoint, for use while the peer is not being probed. */
 struct endpoint nat_first_endpoint(const struct route_ctx *ctx, const struct member *peer);
+/* Call this when a member record has changed. `body` is NULL if the record was removed. */
+void nat_follow_record(struct route_ctx *ctx, const struct uid *uid,
+		       const struct member_body *body);
+/* Whether packets from our WireGuard port to this endpoint could take the mapping that belongs to
+ * the forwarded port of another node in our home. */
+bool nat_is_reserved(const struct route_ctx *ctx, const struct endpoint *to);
 void nat_received(struct route_ctx *ctx, const struct path_ends *ends,
 		  const struct datagram *datagram);
 void nat_run(struct route_ctx *ctx);

@@ -570,6 +570,8 @@ struct nat {
 	bool is_behind; /* this node is behind NAT, and the nexthops reflect that */
 	struct instant observe_at;
 	struct uid asked; /* the node that we have asked for our address and port outside the NAT */
+	/* The node in our own home to which the router forwards Weft's ports, or zero. */
+	struct uid door;
 };
 
 /* Whether this node or the peer is behind NAT. */

@@ -196,7 +196,7 @@ void datagrams_send(struct world *world, struct node *node, const struct datagra
 	struct datagrams *datagrams = world->datagrams;
 	const struct node *to = receiver_of(world, node, datagram->to_ip);
 	struct packet packet = { datagram->size ?: DATAGRAM_SIZE_MIN, choose_flow(world),
-				 .age_ms = datagrams->delay_ms };
+				 datagram->ttl, .age_ms = datagrams->delay_ms };
 	struct datagram stamped = *datagram;
 	struct flying flying = { 0 };
 

@@ -56,8 +56,8 @@ void datagrams_forge(struct world *world, struct node *signer, const struct node
 		     struct node *to, struct datagram datagram);
 void datagrams_task(struct world *world, const struct task *task);
 
-/* Whether a new TCP connection between their pods carries full segments both ways. The attempt wakes
- * the pair. */
+/* Whether a new TCP connection between their pods carries full segments both ways. The attempt
+ * wakes the pair. */
 bool datagrams_request(struct world *world, const struct node *client, const struct node *server);
 bool datagrams_loss_applies(struct loss loss, const struct node *from, const struct node *to);
 

@@ -19,6 +19,7 @@ struct link {
 struct packet {
 	uint16_t size; /* inside the tunnel */
 	uint8_t flow;
+	uint8_t ttl; /* 0: enough for any path */
 	bool is_tcp, is_wireguard, is_relayed;
 	int64_t age_ms;
 };

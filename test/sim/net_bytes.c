@@ -156,10 +156,13 @@ void flow_maybe_writable(struct world *world, struct net_end *end)
 /* ---- arriving */
 
 /* Our NAT translates no pod's packet, so the agent must not notice it. */
-static struct ip local_address(const struct node *node, uint32_t conn)
+static struct ip local_address(const struct world *world, const struct node *node, uint32_t link)
 {
-	bool dialled = !(conn & CONN_ACCEPTED_BIT);
+	const struct net_conn *conn = conn_by_link(world, node, link, &(int){ 0 });
+	bool dialled = !(link & CONN_ACCEPTED_BIT);
 
+	if (conn && conn->in_tunnel)
+		return ip_from4(node->kernel.overlay_ip);
 	return ip_from4(dialled && node->source_ip ? node->source_ip : node->ip);
 }
 
@@ -170,7 +173,7 @@ static void feed_link(struct world *world, struct node *node, enum event_type ty
 
 	event.conn.conn = end->conn;
 	event.conn.key_id = end->wire.key_id;
-	event.conn.local = local_address(node, end->conn);
+	event.conn.local = local_address(world, node, end->conn);
 	event.conn.message = message;
 	node_feed(world, node, &event);
 }
@@ -263,7 +266,7 @@ static bool blocked(struct world *world, struct net_conn *conn, int from)
 {
 	struct net_flow *flow = &conn->end[from].out;
 
-	if (net_passes(world, conn->end[from].node, conn->end[!from].node)) {
+	if (conn_passes(world, conn, from)) {
 		flow->blocked_since_ms = -1;
 		return false;
 	}

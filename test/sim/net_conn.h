@@ -39,7 +39,8 @@ struct net_conn {
 	uint64_t serial;
 	uint32_t latency_ms;
 	bool split, tiny;
-	size_t seen; /* bytes delivered: a connection is chopped finely at its beginning only */
+	bool in_tunnel; /* between two overlay addresses */
+	size_t seen;    /* bytes delivered: a connection is chopped finely at its beginning only */
 	struct net_end end[2]; /* the dialler, the accepting one */
 };
 
@@ -62,6 +63,8 @@ struct net {
 
 /* net_table.c */
 bool net_passes(const struct world *world, uint32_t from, uint32_t to);
+/* Whether a segment from this side reaches the other. */
+bool conn_passes(struct world *world, const struct net_conn *conn, int side);
 bool net_node_at(const struct world *world, const struct endpoint *at, uint32_t *ret);
 struct net_conn *conn_new(struct world *world, uint32_t from, uint32_t to);
 struct net_conn *conn_of(const struct world *world, const struct task *task);

@@ -186,7 +186,8 @@ bool relays_follow_udp(struct world *world, const struct node *from, const struc
 
 	packet->flow = LINK_FLOWS - 1;
 	if (!prefix_has(world->range, ip_to4(&ip)))
-		return home_pass(world, &world->nodes[from->index], remote, ret_source) == to &&
+		return home_pass(world, &world->nodes[from->index], remote, packet, ret_source) ==
+			       to &&
 		       link_carries(world, from, to, packet);
 	*ret_source = endpoint_at(ip, relay_port_of((uint16_t)block));
 	if (packet->is_relayed || !carries(world, relay, from, to))

@@ -32,6 +32,7 @@ extern const struct story path_stories[];
 extern const struct story transport_stories[];
 extern const struct story query_stories[];
 extern const struct story relay_stories[];
+extern const struct story home_stories[];
 extern const struct story twins[];
 
 struct node *nth(struct world *world, uint32_t n);

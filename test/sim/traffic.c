@@ -25,9 +25,15 @@ void traffic_watch_all(struct world *world, bool watches)
 		world_push(world, 0, (struct task){ .kind = TASK_WATCH, .node = i });
 }
 
-void traffic_task(struct world *world, const struct task *task)
+void traffic_ask_status(struct world *world, struct node *node)
 {
 	struct request status = { REQUEST_STATUS, TRAFFIC_CLIENT, .status.by_operator = true };
+
+	node_feed(world, node, &(struct event){ EVENT_REQUEST, .request = &status });
+}
+
+void traffic_task(struct world *world, const struct task *task)
+{
 	struct bitmap *busy = &world->datagrams->busy_blocks[task->node];
 	struct node *node = &world->nodes[task->node];
 
@@ -35,7 +41,7 @@ void traffic_task(struct world *world, const struct task *task)
 		node_feed(world, node, &(struct event){ EVENT_TRAFFIC, .busy_blocks = busy });
 		bitmap_done(busy);
 	} else if (world->datagrams->is_watched) {
-		node_feed(world, node, &(struct event){ EVENT_REQUEST, .request = &status });
+		traffic_ask_status(world, node);
 		world_push(world, WATCH_MS, *task);
 	}
 }

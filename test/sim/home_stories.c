@@ -148,7 +148,7 @@ static void tell_quiet(struct world *world)
 	await_pair(world, 2, 3, 0);
 	expect(world, bytes_a_second(world, 2, 10000) > AWAKE, "a packet wakes no pair");
 	pass(world, RESTED_MS);
-	expect(world, bytes_a_second(world, 2, 4 * MINUTE_MS) < AT_REST, "a pair stays awake");
+	expect(world, bytes_a_second(world, 2, 20 * MINUTE_MS) < AT_REST, "a pair stays awake");
 	traffic_ask_status(world, nth(world, 1));
 	expect(world, bytes_a_second(world, 2, 10000) > AWAKE, "a person wakes no pair");
 	host_off(world, 3);

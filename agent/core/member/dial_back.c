@@ -10,13 +10,8 @@
  */
 #include "core/member/private.h"
 
-enum {
-	FIRST_MS = 10000,
-	AGAIN_MS = 6000,
-	CANDIDATE_MS = 30000,
-	BEHIND_FIREWALL_MS = 120000,
-	FAILURES = 3
-};
+/* A test costs a kilobyte, so one that changes nothing is repeated only after SETTLED_MS. */
+enum { FIRST_MS = 10000, AGAIN_MS = 6000, SETTLED_MS = 120000, FAILURES = 3 };
 
 static bool may_have_home_firewall(const struct member_ctx *ctx)
 {
@@ -55,7 +50,7 @@ void dial_back_run(struct member_ctx *ctx)
 	if (!instant_reached(ctx->out->now, test->due))
 		return;
 	test->due = instant_add_ms(ctx->out->now,
-				   node_is_behind_nat(ctx->node) ? BEHIND_FIREWALL_MS : AGAIN_MS);
+				   node_is_behind_nat(ctx->node) ? SETTLED_MS : AGAIN_MS);
 	if (is_dialled_from_outside(ctx)) {
 		count_failures(ctx, 0);
 		return;
@@ -87,7 +82,7 @@ void dial_back_answered(struct member_ctx *ctx, const struct conn *conn, bool re
 	test->asked = 0;
 	count_failures(ctx, reached ? 0 : test->failures + 1);
 	if (reached)
-		test->due = instant_add_ms(ctx->out->now, CANDIDATE_MS);
+		test->due = instant_add_ms(ctx->out->now, SETTLED_MS);
 }
 
 void dial_back_excuse(struct member_ctx *ctx)

@@ -37,7 +37,7 @@ struct member_ctx;
 /* ---- anti_entropy.c: finding and fetching the updates that gossip failed to deliver */
 
 enum {
-	ANTI_ENTROPY_FORCED_MS = 60000,
+	ANTI_ENTROPY_FORCED_MS = 600000,
 	/* How long to wait for a page of entries before asking another neighbour too. */
 	ANTI_ENTROPY_PATIENCE_MS = 200,
 	ANTI_ENTROPY_PAGES_PER_TICK = 8,

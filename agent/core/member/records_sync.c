@@ -50,7 +50,7 @@ static void send_digest(void *owner, struct conn *conn)
 }
 
 /* Heartbeats carry only the total of all bucket sums, in which two differences could cancel out. So
- * about once a minute, this recomputes the sums and sends all of them to a random neighbour. */
+ * every ten minutes, this recomputes the sums and sends all of them to a random neighbour. */
 static void force_digest(struct member_ctx *ctx)
 {
 	struct records_sync *sync = &ctx->sync;

@@ -14,8 +14,8 @@
  * path.
  *
  * The kinds of path, in order of preference, are native (without encapsulation), a direct tunnel, a
- * tunnel to the external address of the peer's NAT, a public relay, and a relay in somebody's home. The bounds on a path's loss are
- * those of the confidence interval from history.c.
+ * tunnel to the external address of the peer's NAT, a public relay, and a relay in somebody's home.
+ * The bounds on a path's loss are those of the confidence interval from history.c.
  */
 #include "core/route/choice.h"
 
@@ -23,8 +23,8 @@ enum {
 	COST_TUNNEL = 30,
 	COST_OUTER = 10,
 	COST_RELAY = 50,
-	COST_HOME_RELAY =
-		40, /* on top of COST_RELAY: a home's upload is thin, and not ours to use */
+	/* On top of COST_RELAY, because a home's upload is thin, and not ours to use. */
+	COST_HOME_RELAY = 40,
 	/* The penalties for latency and for a reduced MTU only break ties. Together they are below
 	 * COST_RELAY, so a healthy direct link always beats a relay. */
 	COST_RTT_MAX = 20,

@@ -10,7 +10,7 @@
  */
 #include "core/route/private.h"
 
-enum { OBSERVE_MS = 5000 };
+enum { OBSERVE_MS = 5000, OBSERVE_AGAIN_MS = 20000 };
 
 bool nat_separates(const struct route_ctx *ctx, const struct uid *peer)
 {
@@ -110,6 +110,10 @@ void nat_follow_record(struct route_ctx *ctx, const struct uid *uid, const struc
 	bool is_own = uid_eq(uid, &ctx->settings->uid);
 	bool is_door = body && !body->behind_nat && ip_is_public(&outer);
 
+	/* A new connection tells us our outer address, but leaves the port to a guess. */
+	if (is_own && body && !endpoint_eq(&body->outer, &ctx->nat.observed))
+		ctx->nat.observe_at =
+			instant_min(ctx->nat.observe_at, route_in_ms(ctx, OBSERVE_MS / 10));
 	if (is_own ? is_door : uid_eq(uid, &ctx->nat.door) && (!body || body->behind_nat))
 		set_door(ctx, (struct uid){ 0 });
 	else if (!is_own && is_door && uid_is_zero(&ctx->nat.door) && is_inside(ctx, outer))
@@ -151,8 +155,9 @@ void nat_received(struct route_ctx *ctx, const struct path_ends *ends,
 		   datagram->seen_at.port && !is_hairpin(ctx, datagram)) {
 		if (!endpoint_eq(&ctx->node->outer, &datagram->seen_at))
 			gossip_self_changed(ctx->member);
-		ctx->node->outer = datagram->seen_at;
+		ctx->node->outer = ctx->nat.observed = datagram->seen_at;
 		ctx->nat.asked = (struct uid){ 0 };
+		ctx->nat.observe_at = route_in_ms(ctx, OBSERVE_AGAIN_MS);
 	}
 }
 

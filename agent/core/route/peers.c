@@ -301,7 +301,7 @@ static void draw_sample(struct route_ctx *ctx)
 			add_to_sample(ctx, uid_in_ring(members, start + i), &n_added);
 }
 
-void peers_wake(struct route_ctx *ctx, const struct uid *uid)
+void peers_wake_for(struct route_ctx *ctx, const struct uid *uid, int64_t ms)
 {
 	struct path_ends ends;
 	struct peer *peer;
@@ -313,9 +313,14 @@ void peers_wake(struct route_ctx *ctx, const struct uid *uid)
 	if (!peer || !peer->is_sampled)
 		return;
 	was_idle = route_is_past(ctx, peer->busy_until);
-	peer->busy_until = route_in_ms(ctx, PEERS_AWAKE_MS);
+	peer->busy_until = instant_max(peer->busy_until, route_in_ms(ctx, ms));
 	if (was_idle)
 		probe_stir(ctx, peer);
+}
+
+void peers_wake(struct route_ctx *ctx, const struct uid *uid)
+{
+	peers_wake_for(ctx, uid, PEERS_AWAKE_MS);
 }
 
 /* If the peers with traffic do not all fit into the sample, the current entries are left to expire,

@@ -118,6 +118,7 @@ bool channel_accept(struct route_ctx *ctx, const struct datagram *datagram, stru
 /* Adds the peer, for a while, to the sample of peers that we probe. A newly added peer is first
  * probed after `wait_ms`. Returns NULL if the peer has no entry yet and the sample is full. */
 struct peer *peers_sample(struct route_ctx *ctx, const struct uid *uid, int64_t wait_ms);
+void peers_wake_for(struct route_ctx *ctx, const struct uid *uid, int64_t ms);
 /* Updates a peer's paths after its member record has changed. `body` is NULL if the record was
  * removed. Call this before route_member_changed(), which copies the result into the nexthop
  * table. */
@@ -230,6 +231,8 @@ void punch_join(struct route_ctx *ctx, struct peer *peer);
 bool punch_is_running(const struct route_ctx *ctx, const struct peer *peer);
 /* Whether nothing may be sent on this path until the next attempt. */
 bool punch_pauses(const struct route_ctx *ctx, const struct peer *peer, enum path_slot slot);
+/* Whether this round only serves an attempt, and need not probe the route. */
+bool punch_spares_route(const struct route_ctx *ctx, const struct peer *peer);
 /* Returns the TTL of the packet that takes the place of this path's probes, or 0 to probe it. */
 uint8_t punch_opening_ttl(const struct route_ctx *ctx, const struct peer *peer,
 			  enum path_slot slot);

@@ -253,7 +253,8 @@ static void send_probes(struct route_ctx *ctx, struct peer *peer, const struct p
 {
 	struct path_history *history = history_of(peer, slot);
 	uint16_t full = paths_full_size(ctx, ends->member, &peer->paths[slot ?: peer->chosen]);
-	bool is_overdue = history_is_overdue(history, ctx->out->now);
+	bool is_in_vain = history_is_overdue(history, ctx->out->now) ||
+			  (slot && !history->has_answered && punch_is_running(ctx, peer));
 	bool bursts = hurries && history->n_waiting < DEAD_PROBES;
 
 	/* During a direction test, the peer reports whether any of our probes arrive. Send bursts,
@@ -261,7 +262,7 @@ static void send_probes(struct route_ctx *ctx, struct peer *peer, const struct p
 	if (slot == SLOT_ROUTE && peer->direction_test.state == DIRECTION_TEST_ASKED)
 		bursts = true;
 	for (int i = 0; i < (bursts ? BURST : 1); i++) {
-		uint16_t size = is_overdue ? DATAGRAM_SIZE_MIN : history_choose_size(history, full);
+		uint16_t size = is_in_vain ? DATAGRAM_SIZE_MIN : history_choose_size(history, full);
 
 		if (size == history->sizes.mtu)
 			send_probe(ctx, peer, ends, slot, size + 1);
@@ -294,7 +295,8 @@ void probe_run(struct route_ctx *ctx, struct peer *peer, const struct path_ends 
 	if (is_in_trouble(ctx, peer) && !probe_is_starved(ctx))
 		probe_compare(ctx, peer);
 	/* Until the kernel has switched paths, a route probe would only test the old path. */
-	if (peer->trial != TRIAL_AWAITS_ANSWER || move_is_installed(ctx, peer) || !hurries)
+	if ((peer->trial != TRIAL_AWAITS_ANSWER || move_is_installed(ctx, peer) || !hurries) &&
+	    !punch_spares_route(ctx, peer))
 		send_probes(ctx, peer, ends, SLOT_ROUTE, hurries);
 	for (enum path_slot slot = SLOT_NATIVE; slot < SLOTS; slot++) {
 		uint8_t ttl = punch_opening_ttl(ctx, peer, slot);

@@ -51,6 +51,8 @@ void probe_tcp_run(struct route_ctx *ctx, struct peer *peer, const struct path_e
 		*tcp = (struct tcp_prober){ tcp->due };
 		return;
 	}
+	if (may_wait && !peer_follows_us(ctx, peer))
+		return;
 	if (route_ms_since(ctx, tcp->due) < (may_wait ? RESTING_EXTRA_MS : 0) ||
 	    !is_route_up(ctx, peer))
 		return;

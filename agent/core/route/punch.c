@@ -85,6 +85,14 @@ bool punch_pauses(const struct route_ctx *ctx, const struct peer *peer, enum pat
 	       !(history->has_answered && route_ms_since(ctx, history->answered_at) < ANSWERING_MS);
 }
 
+/* While opening, the route's probes call the peer to the attempt. After that, they would be most of
+ * what the attempt costs. */
+bool punch_spares_route(const struct route_ctx *ctx, const struct peer *peer)
+{
+	return punch_is_running(ctx, peer) && age_ms(ctx, peer) >= OPENING_MS &&
+	       !rest_is_in_use(ctx, peer) && !peer->route.n_waiting && !probe_is_hurried(ctx, peer);
+}
+
 uint8_t punch_opening_ttl(const struct route_ctx *ctx, const struct peer *peer, enum path_slot slot)
 {
 	if (slot != SLOT_OUTER || !needs_punching(ctx, peer) || age_ms(ctx, peer) >= OPENING_MS)

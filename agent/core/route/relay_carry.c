@@ -114,7 +114,7 @@ void relay_carry_pass_on(struct route_ctx *ctx, const struct path_ends *from,
 		uint16_t mtu;
 
 		if (message.step == RELAY_INSTALL)
-			peers_wake(ctx, ends[i]);
+			peers_wake_for(ctx, ends[i], RELAY_CARRY_MS);
 		legs[i] = peers_find(&ctx->peers, ends[i]);
 		mtu = legs[i] ? legs[i]->verdict.size : 0;
 		if (mtu && (!message.mtu || mtu < message.mtu))

@@ -569,6 +569,7 @@ void relay_heard(struct route_ctx *ctx, const struct conn *conn);
 struct nat {
 	bool is_behind; /* this node is behind NAT, and the nexthops reflect that */
 	struct instant observe_at;
+	struct endpoint observed; /* the last answer */
 	struct uid asked; /* the node that we have asked for our address and port outside the NAT */
 	/* The node in our own home to which the router forwards Weft's ports, or zero. */
 	struct uid door;

@@ -55,15 +55,15 @@ TEST(false_pings_cost_a_digest_in_two_seconds)
 	}
 }
 
-TEST(a_digest_is_forced_within_90_seconds)
+TEST(a_digest_is_forced_within_15_minutes)
 {
 	struct harness h;
 	uint32_t a, b;
 
 	start_between_two(&h, &a, &b);
 	harness_close(&h, b);
-	for (int s = 0; s < 95; s += 5) {
-		CHECK(s >= 30 || harness_count_sent(&h, MESSAGE_DIGEST) == 0);
+	for (int s = 0; s < 905; s += 5) {
+		CHECK(s >= 300 || harness_count_sent(&h, MESSAGE_DIGEST) == 0);
 		show_sum(&h, a, 0);
 		harness_wait(&h, 5000);
 	}

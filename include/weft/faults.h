@@ -336,7 +336,14 @@ enum fault_level {
 	  "if the other nodes joined by a DNS name, point it at this machine. Otherwise run " \
 	  "'weftctl join {detail}' on each of them. If the missing nodes are gone for good, or " \
 	  "there are none, run 'weftctl leader move --force' here", \
-	  "this does not happen in Kubernetes, where the ledger is in the API server")
+	  "this does not happen in Kubernetes, where the ledger is in the API server") \
+	X(FAULT_NO_PUBLIC_NODE, "no-public-node", IS_ABSENCE, \
+	  "{node}, the only public node, is missing", \
+	  "homes with a direct path keep working. Other pairs may be cut off, and a home that " \
+	  "reboots or gets a new address must wait for that node", \
+	  "start its machine or its agent. If it has a new address, point its DNS name there, " \
+	  "or run 'weftctl join ADDRESS' here", \
+	  "start its machine, or Weft's pod there")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

@@ -162,8 +162,54 @@ static struct fault_draft fault_of_alone(struct status_ctx *ctx, const struct gr
 		.code = FAULT_ALONE,
 		.node = ctx->settings->name,
 		.detail = out_text(ctx->out, "%zu", n_others),
+		.next = node_is_behind_nat(ctx->node)
+				? "this node is behind NAT, and finds the others only through a "
+				  "public node. Check that one is running, and that this node's "
+				  "internet line works"
+				: NULL,
 		.since_s = wall_s_of(ctx, since),
 	};
+}
+
+/* Returns the one member that is not behind NAT, if this node is. Otherwise returns NULL. */
+static const struct peer_row *find_only_public(const struct status_ctx *ctx)
+{
+	const struct peer_row *found = NULL;
+
+	for (size_t i = 0; i < ctx->view->n_peers && node_is_behind_nat(ctx->node); i++) {
+		const struct peer_row *row = &ctx->view->peers[i];
+		const struct member *member = members_by_uid(&ctx->member->members, &row->uid);
+
+		if (row->status != PEER_ATTACHED || !member || member->behind_nat ||
+		    uid_eq(&row->uid, &ctx->settings->uid))
+			continue;
+		if (found)
+			return NULL;
+		found = row;
+	}
+	return found;
+}
+
+/* Returns the node's name if it is missing, or NULL. It explains why homes do not answer, even all
+ * of them. */
+static const char *add_missing_public(struct status_ctx *ctx, Weft__Local__Status *report,
+				      bool alone)
+{
+	const struct peer_row *row = find_only_public(ctx);
+	struct instant since;
+	enum absence absence = row ? absence_of(ctx, &row->uid, &since) : PRESENT;
+
+	if (!row || conns_up_with(&ctx->member->conns, &row->uid) ||
+	    (absence != DOWN && absence != SILENT && !alone))
+		return NULL;
+	report_add(ctx, report,
+		   (struct fault_draft){ .code = FAULT_NO_PUBLIC_NODE,
+					 .node = row->name,
+					 .why = alone ? "this node reaches no other node either, so "
+							"its own internet line may be down"
+						      : NULL,
+					 .since_s = wall_s_of(ctx, since) });
+	return row->name;
 }
 
 static const char *command_on(struct status_ctx *ctx, const char *node, const char *command)
@@ -261,16 +307,21 @@ static void add_group(struct status_ctx *ctx, Weft__Local__Status *report,
  * node's role in Weft. */
 static void add_loss(struct status_ctx *ctx, Weft__Local__Fault *fault, const struct group *groups)
 {
-	bool is_of_several = fault->code != FAULT_LEADER_MISSING &&
-			     groups[fault->code == FAULT_DOWN ? DOWN : SILENT].n > 1;
+	bool is_of_group = fault->code == FAULT_DOWN || fault->code == FAULT_SILENT;
+	bool is_of_several = is_of_group && groups[fault->code == FAULT_DOWN ? DOWN : SILENT].n > 1;
 	const char *loss;
 
-	if (fault->code != FAULT_DOWN && fault->code != FAULT_SILENT &&
-	    fault->code != FAULT_LEADER_MISSING)
+	if (!is_of_group && fault->code != FAULT_LEADER_MISSING &&
+	    fault->code != FAULT_NO_PUBLIC_NODE)
 		return;
 	loss = report_containers_lost(ctx, is_of_several ? NULL : fault->node);
 	if (loss)
 		fault->what = out_text(ctx->out, "%s; %s", fault->what, loss);
+}
+
+static bool is_only(const struct group *group, const char *name)
+{
+	return group->n == 1 && group->names[0] == name;
 }
 
 static void add_absences(struct status_ctx *ctx, Weft__Local__Status *report,
@@ -278,15 +329,15 @@ static void add_absences(struct status_ctx *ctx, Weft__Local__Status *report,
 {
 	/* An isolated node cannot tell whether the leader is running, so it reports its isolation
 	 * first. */
-	bool alone = is_alone(ctx, groups, n_others), only_leader;
+	bool alone = is_alone(ctx, groups, n_others), is_named;
+	const char *public = n_others > 1 ? add_missing_public(ctx, report, alone) : NULL;
 
-	if (alone)
+	if (alone && !public)
 		report_add(ctx, report, fault_of_alone(ctx, groups, n_others));
-	only_leader = add_missing_leader(ctx, report) && groups[DOWN].n == 1 &&
-		      groups[DOWN].names[0] == report->leader;
-	if (!alone)
+	is_named = add_missing_leader(ctx, report) && is_only(&groups[DOWN], report->leader);
+	if (!alone && !is_only(&groups[SILENT], public))
 		add_group(ctx, report, &groups[SILENT], FAULT_SILENT, "do not answer");
-	if (!alone && !only_leader)
+	if (!alone && !is_named && !is_only(&groups[DOWN], public))
 		add_group(ctx, report, &groups[DOWN], FAULT_DOWN, "are down");
 	add_group(ctx, report, &groups[OFF], FAULT_OFF,
 		  "were replaced, or have been off for a long time");

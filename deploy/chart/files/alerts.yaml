@@ -20,7 +20,7 @@ groups:
       weft:fault:witnesses
       == on (job, culprit) group_left max by (job, culprit) (weft:fault:witnesses)
       and weft:fault:witnesses offset 45s
-      unless (weft:fault:witnesses{code=~"leader-missing|no-encryption|in-clear"}
+      unless (weft:fault:witnesses{code=~"leader-missing|no-public-node|no-encryption|in-clear"}
         unless weft:fault:witnesses offset 5m)
   - alert: Fault
     expr: >-

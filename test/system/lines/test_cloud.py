@@ -88,6 +88,12 @@ def test_homes_keep_their_names_without_the_public_node(net):
     wait_reached_by_name(web(n3), web(n4))
 
 
+def test_status_names_the_missing_public_node(net):
+    for node in net.nodes[1:]:
+        node.agent.wait_code("no-public-node")
+        assert node.agent.wait_fault("no-public-node")["node"] == "n1"
+
+
 def test_home_relays_while_no_public_node_can(net):
     _, n2, n3, n4, _ = net.nodes
     lines.wait_relayed(web(n2), web(n3), n4)

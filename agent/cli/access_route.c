@@ -212,7 +212,8 @@ static struct access_entry find_open_host(const struct call *call)
 
 	FOR_EACH_ENTRY (entry, rows.config)
 		if (entry->kind == ACCESS_HOST && status->ledger_version >= rows.config->changed &&
-		    i < status->n_open_hosts && strcmp(status->open_hosts[i++]->node, call->arg) == 0)
+		    i < status->n_open_hosts &&
+		    strcmp(status->open_hosts[i++]->node, call->arg) == 0)
 			return *entry;
 	return read_host(call, &rows);
 }

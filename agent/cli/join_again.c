@@ -84,7 +84,8 @@ static struct trial await_agent(const struct call *call, const struct enrolment 
 	int64_t end_ms = talk_now_ms() + (int64_t)(call->wait_s ?: TRY_S) * 1000;
 	struct trial trial = { .why = "does not answer: is weftd running there?" };
 	struct resolver_query dns = { .host = member->host,
-				      .prefer_ipv6 = strchr(client_ask_status(call, 0)->underlay, ':') };
+				      .prefer_ipv6 =
+					      strchr(client_ask_status(call, 0)->underlay, ':') };
 
 	resolver_lookup(&dns);
 	if (dns.n == 0)

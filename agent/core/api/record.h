@@ -82,7 +82,7 @@ struct record_node {
 	uint64_t state_stamp; /* config.state_stamp of the agent that wrote this record */
 	bool is_restored;     /* see struct node_ctx */
 	bool obeys_store;
-	bool nat_seen;       /* a trusted peer has reported that this node is behind NAT */
+	bool nat_seen; /* a trusted peer has reported that this node is behind NAT */
 	struct known_at known_at;
 	uint32_t tunnel_mtu; /* for pods that start after a reboot, before there is an underlay */
 	struct floor floor;

@@ -41,8 +41,8 @@ void catch_up_start(struct leader_ctx *ctx)
 
 	for (size_t i = 0; i < saved->managers.n; i++)
 		is_manager |= sign_pk_eq(&saved->managers.keys[i], &ctx->settings->sign_key.pk);
-	ctx->node->is_restored =
-		saved->is_restored || (is_copy && is_manager && !saved->obeys_store);
+	ctx->node->is_restored = saved->is_restored ||
+				 (is_copy && is_manager && !saved->obeys_store);
 }
 
 /* An operator who forces this node to lead has decided not to wait for all members. */

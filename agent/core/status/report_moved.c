@@ -11,8 +11,8 @@ static const char *address_to_dial(struct status_ctx *ctx)
 {
 	const struct node_ctx *node = ctx->node;
 	struct ip own = node_underlay_ip(node);
-	bool was_public =
-		node->known_at.outer.len || wg_is_public(ctx->settings, node->known_at.own);
+	bool was_public = node->known_at.outer.len ||
+			  wg_is_public(ctx->settings, node->known_at.own);
 
 	if (!node_has_moved(node) && node->outer.ip_len)
 		return report_text_ip(ctx, endpoint_ip(&node->outer));

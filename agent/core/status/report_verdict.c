@@ -202,13 +202,14 @@ static const char *add_missing_public(struct status_ctx *ctx, Weft__Local__Statu
 	if (!row || conns_up_with(&ctx->member->conns, &row->uid) ||
 	    (absence != DOWN && absence != SILENT && !alone))
 		return NULL;
-	report_add(ctx, report,
-		   (struct fault_draft){ .code = FAULT_NO_PUBLIC_NODE,
-					 .node = row->name,
-					 .why = alone ? "this node reaches no other node either, so "
-							"its own internet line may be down"
-						      : NULL,
-					 .since_s = wall_s_of(ctx, since) });
+	report_add(
+		ctx, report,
+		(struct fault_draft){ .code = FAULT_NO_PUBLIC_NODE,
+				      .node = row->name,
+				      .why = alone ? "this node reaches no other node either, so "
+						     "its own internet line may be down"
+						   : NULL,
+				      .since_s = wall_s_of(ctx, since) });
 	return row->name;
 }
 

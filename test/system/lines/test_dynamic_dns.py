@@ -4,8 +4,9 @@ homes of n3 and n4 join by that home's name, and need n1 as their relay."""
 
 import pytest
 
-from wefttest import lines, wait_until
+from wefttest import lines
 from wefttest.lines import PPPOE, SYMMETRIC, Home, Lines
+from wefttest.verdicts import wait_path
 from wefttest.vm import encrypted
 
 pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.time_limit(600),
@@ -39,16 +40,15 @@ def test_all_pairs_work_through_one_forwarded_port(net, pods):
 
 
 def test_all_pairs_return_after_a_new_address(net, pods):
-    """Both nodes of the home send to the others, and race for the forwarded port's mapping. Here
-    n2 always wins, because the router is slower to serve n1."""
+    """Both nodes of the home send to the others, and could race for the forwarded port's mapping.
+    Here n2 would always win, because the router serves n1 only once n2 has missed its peers."""
     n1, n2, n3, _ = net.nodes
     router = n1.site.router
     router.nft(f"""table ip slow {{ chain forward {{ type filter hook forward priority -1
                    ip saddr {n1.address} drop; }}; }}""")
     n1.site.change_address()
     with lines.in_use(*((pods[1], pod.address) for pod in pods[2:])):
-        wait_until(lambda: f"dst={n3.site.public} " in router.run(
-            "conntrack", "-L", "-p", "udp", "-s", n2.address), 60, "a mapping for n2", poll_s=1)
+        wait_path(n2, n3, "silent")
     router.nft("delete table ip slow")
     net.point(NAME, n1.site.public)
     lines.wait_all_answer(pods)

@@ -30,6 +30,7 @@ nav:
   - guides/reverse-proxy.md
   - guides/runtimes.md
   - Nodes behind NAT: guides/homes.md
+  - Homes without a cloud machine: guides/homes-only.md
   - guides/clients.md
   - guides/routes.md
   - guides/plain-machines.md

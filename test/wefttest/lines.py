@@ -240,16 +240,25 @@ def home_rules(home, first):
     }}"""
 
 
-class Lines(Cluster):
-    """The machines are n1, n2 ... in the order of their sites, and each has `site`, `address` and
-    `address6`. With start=False they are installed, and the test calls found() and join()."""
+class Internet:
+    """Its routers are named network namespaces of `space`. There is one site of each of `kinds`."""
 
-    def __init__(self, *kinds, **options):
-        super().__init__(sum(kind.machines for kind in kinds), **options)
-        self.kinds, self.sites, self.names = kinds, [], {}
+    def __init__(self, space, kinds):
+        self.space, self.sites = space, []
+        self.router = self.add_router("internet")
+        self.router.ip("link set lo up\nroute add blackhole 0.0.0.0/0")
+        if has_ipv6():
+            self.router.ip(f"addr add {GLOBAL}::1 dev lo\nroute add blackhole ::/0")
+        elif any(kind.ipv6 for kind in kinds):
+            raise Skip("this kernel has no IPv6")
+        numbers, carriers = itertools.count(len(kinds) + 1), {"": None}
+        for number, kind in enumerate(kinds, 1):
+            if kind.carrier not in carriers:
+                carriers[kind.carrier] = Site(self, next(numbers), CARRIER, None)
+            self.sites.append(Site(self, number, kind, carriers[kind.carrier]))
 
     def add_router(self, name):
-        router = self.underlay.add_netns(name)
+        router = self.space.add_netns(name)
         router.network_only().run("sh", "-ec", """cd /proc/sys/net
             echo 1 >ipv4/ip_forward
             echo 0 | tee ipv4/conf/all/rp_filter ipv4/conf/default/rp_filter
@@ -258,19 +267,19 @@ class Lines(Cluster):
             echo 0 | tee ipv6/conf/all/disable_ipv6 ipv6/conf/default/accept_dad""")
         return router
 
+
+class Lines(Cluster):
+    """The machines are n1, n2 ... in the order of their sites, and each has `site`, `address` and
+    `address6`. With start=False they are installed, and the test calls found() and join()."""
+
+    def __init__(self, *kinds, **options):
+        super().__init__(sum(kind.machines for kind in kinds), **options)
+        self.kinds, self.sites, self.names = kinds, [], {}
+
     def make_underlay(self):
         self.underlay = Underlay("underlay", self.tag, self.tools)
-        self.router = self.add_router("internet")
-        self.router.ip("link set lo up\nroute add blackhole 0.0.0.0/0")
-        if has_ipv6():
-            self.router.ip(f"addr add {GLOBAL}::1 dev lo\nroute add blackhole ::/0")
-        elif any(kind.ipv6 for kind in self.kinds):
-            raise Skip("this kernel has no IPv6")
-        numbers, carriers = itertools.count(len(self.kinds) + 1), {"": None}
-        for number, kind in enumerate(self.kinds, 1):
-            if kind.carrier not in carriers:
-                carriers[kind.carrier] = Site(self, next(numbers), CARRIER, None)
-            self.sites.append(Site(self, number, kind, carriers[kind.carrier]))
+        internet = Internet(self.underlay, self.kinds)
+        self.router, self.sites = internet.router, internet.sites
         self.write_names()
 
     def make_nat(self, node):

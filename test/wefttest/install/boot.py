@@ -104,6 +104,9 @@ class Cable(owned.Owned):
                            netns {place.holder.pid}
                         link set {place.name} up""")
 
+    def unplug(self, name):
+        self.lan.ip(f"link del {name}")
+
 
 class NspawnHost(Place):
     """Made switched off. It begins with the disk of `like`, which is never switched on again."""
@@ -146,7 +149,7 @@ class NspawnHost(Place):
 
     def unplug(self):
         # The kernel removes a namespace's links in the background: too late for the next boot.
-        self.cable.lan.ip(f"link del {self.name}")
+        self.cable.unplug(self.name)
         self.space.destroy()
 
     @property

@@ -12,7 +12,7 @@ enum { TRAFFIC_MS = 1000 };
 
 struct agent_probes {
 	struct udp udp; /* the probe socket; open if config.probe_port is set */
-	/* The socket for probes sent outside the tunnel over IPv6. It is open if udp6.six is set. */
+	/* The socket for probes outside the tunnel over IPv6. It is open if udp6.six is set. */
 	struct udp udp6;
 	struct tcp_probes tcp;
 	struct loop_timer traffic;

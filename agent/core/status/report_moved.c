@@ -16,9 +16,12 @@ static const char *address_to_dial(struct status_ctx *ctx)
 
 	if (!node_has_moved(node) && node->outer.ip_len)
 		return report_text_ip(ctx, endpoint_ip(&node->outer));
-	if (was_public && !node->underlay.advertised.len && !wg_is_public(ctx->settings, own))
-		return PUBLIC_ADDRESS;
-	return report_text_ip(ctx, own);
+	if (node->underlay.advertised.len || wg_is_public(ctx->settings, own))
+		return report_text_ip(ctx, own);
+	/* A backup from before anybody joined does not tell how the others reach this node. */
+	if (!was_public && ctx->view->n_attached == 1)
+		return "ADDRESS";
+	return was_public ? PUBLIC_ADDRESS : report_text_ip(ctx, own);
 }
 
 static void add_restored(struct status_ctx *ctx, Weft__Local__Status *report)

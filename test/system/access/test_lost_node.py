@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A cloud machine behind one-to-one NAT serves a home and a laptop. It is lost, and restored from a
-backup that is older than both. Neither is told anything but the new address of its name."""
+backup that is older than both, on a machine with another host name. Neither is told anything but
+the new address of its DNS name."""
 
 import pytest
 
@@ -30,7 +31,7 @@ def test_laptop_keeps_its_file():
     with Cluster(3, start=False) as cluster:
         old, home, new = cluster.nodes
         laptop, address = cluster.outside, put_in_cloud(cluster, old)
-        old.install("WEFT_NAME=cloud")
+        old.install()
         old.enrol("init")
         backup = back_up(old)
         home.ip(f"""link del eth0\naddr flush dev eth1\naddr add {HOME}/24 dev eth1
@@ -48,7 +49,7 @@ def test_laptop_keeps_its_file():
         cluster.power_off(old)
         address = put_in_cloud(cluster, new)
         restore(new, backup)
-        assert "join PUBLIC_ADDRESS" in new.agent.wait_fault("restored")["next"]
+        assert "join ADDRESS" in new.agent.wait_fault("restored")["next"]
         point_name(home, address)
         new.agent.wait_ready(180)
         start_client(laptop, file.replace("cloud.example", address))

@@ -76,7 +76,7 @@ static bool is_inherited(const struct ledger_config *old, const struct access_en
 {
 	if (may_be_stolen || entry->kind == ACCESS_CLIENT)
 		return false;
-	return entry->kind != ACCESS_HOST || !access_has_node(entry, &old->leader);
+	return entry->n_nodes != 1 || !access_has_node(entry, &old->leader);
 }
 
 /* Encodes the old ledger without the access entries that are not inherited, and lists those. */

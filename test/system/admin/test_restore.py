@@ -53,7 +53,8 @@ class TestLedgerInFile:
         n2 = cluster.nodes[1]
         old = save(n2)
         load_policies([n2], [DB_ONLY])
-        n2.weftctl("route", "add", LAN, "via", "n1", "--namespace=shop")
+        for prefix, gateway in ("192.0.2.0/24", "n1"), (LAN, "n2"):
+            n2.weftctl("route", "add", prefix, "via", gateway, "--namespace=shop")
         n2.weftctl("multicast", "on", "--namespace=shop")
         for host in ("n1", "n2"):
             n2.weftctl("route", "add", host, "--namespace=shop")
@@ -91,6 +92,7 @@ class TestLedgerInFile:
         Path(n1.root(FILE)).write_bytes(saved["new"])
         done = n1.weftctl(*RESTORE, check=False)
         assert "route to a host" in done.stderr, "the lost host's route is dropped without a word"
+        assert "192.0.2.0/24" in done.stderr, "a route through the lost host is kept"
         n1.agent.restart("--conf", CONF, ready=False)
         wait_encrypt_rule([n1], "all")
         n1.weftctl("set", "encrypt", "auto")  # Pods must start on a kernel without WireGuard, too.

@@ -197,10 +197,11 @@ static const char *add_missing_public(struct status_ctx *ctx, Weft__Local__Statu
 {
 	const struct peer_row *row = find_only_public(ctx);
 	struct instant since;
-	enum absence absence = row ? absence_of(ctx, &row->uid, &since) : PRESENT;
 
-	if (!row || conns_up_with(&ctx->member->conns, &row->uid) ||
-	    (absence != DOWN && absence != SILENT && !alone))
+	if (!row || conns_up_with(&ctx->member->conns, &row->uid))
+		return NULL;
+	if (absence_of(ctx, &row->uid, &since) != DOWN && !alone &&
+	    !is_long_silent(ctx, verdict_find(ctx->route, &row->uid)))
 		return NULL;
 	report_add(
 		ctx, report,

@@ -112,13 +112,13 @@ static const char *underlay_warn_of_family(struct status_ctx *ctx)
 	}
 	if (!first)
 		return NULL;
-	return out_text(
-		ctx->out,
-		"%.64s%s an %s underlay and this node has %s, so their pods do not reach "
-		"each other: give all nodes a --node-ip of one family, or add a public "
-		"node with both",
-		ledger_member(ctx->view, &first->uid)->name, n > 1 ? " and others have" : " has",
-		ip_family_name(first->vtep_len), ip_family_name(ctx->node->underlay_len));
+	return out_text(ctx->out,
+			"%.64s%s an %s underlay and this node has %s, so their pods do not reach "
+			"each other: give all nodes a --node-ip of one family, or add a public "
+			"node with both",
+			ledger_member(ctx->view, &first->uid)->name,
+			n > 1 ? " and others have" : " has", ip_family_name(first->vtep_len),
+			ip_family_name(ctx->node->underlay_len));
 }
 
 /* A pod may be older than this process, so its age is computed from its saved wall-clock creation

@@ -130,7 +130,7 @@ def forge_term(node, term):
     rest = log.read_bytes()[8:]
     while (size := int.from_bytes(rest[:4], "big") + 9) < len(rest):
         rest = rest[size:]
-    at = 5 + 141  # of `confirmed_in`, with one manager (wire/disk/records.c)
+    at = 5 + 155  # of `confirmed_in`, with one manager and IPv4 (wire/disk/records.c)
     record = rest[:at] + (term - 1 << 32).to_bytes(8, "big") + rest[at + 8:-4]
     log.write_bytes(log.read_bytes() + record + keys.crc32c(record).to_bytes(4, "big"))
     Path(node.root("/run/weft/boot")).unlink()

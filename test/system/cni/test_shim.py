@@ -435,7 +435,7 @@ def test_status_of_a_ready_agent(shim, fake_agent):
     agent = fake_agent(answers(status={"state": "ready"}))
     assert shim.run("STATUS", **NO_POD) == SILENT_SUCCESS
     assert agent.only_request()["status"] == {"peers": False, "blocks": False, "pods": False,
-                                              "config": CONFIG, "address": 0}
+                                              "config": CONFIG, "address": 0, "by_operator": False}
 
 
 def test_status_passes_on_the_agents_error(shim, fake_agent):

@@ -5,7 +5,7 @@ nodes accept no connections, and have joined by name."""
 
 import pytest
 
-from wefttest import Cluster, doctors
+from wefttest import Cluster, doctors, wait_until
 from wefttest.ledger import DB_ONLY, assert_db_only_is_enforced
 from wefttest.new_address import accept_no_connections, back_up, point_name, restore
 from wefttest.policies import load_policies
@@ -40,6 +40,8 @@ def cluster():
 
 def test_restored_manager_waits_for_the_other_nodes(cluster, screen):
     n1, n2, n3 = cluster.nodes
+    uid, saved = bytes.fromhex(n3.agent.status()["uid"]), n2.state_directory / "ledger-backup"
+    wait_until(lambda: saved.exists() and uid in saved.read_bytes(), 30, "n2 to remember n3")
     n2.agent.stop()  # n2 misses these changes, and is the first to find the new machine.
     load_policies([n1, n3], [DB_ONLY])
     n1.weftctl("route", "add", LAN, "via", "n3", "--network=shop")

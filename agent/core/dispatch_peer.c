@@ -7,12 +7,18 @@ _Static_assert(METRIC_DISPLACED_CONNECTIONS - METRIC_FOREIGN_CONNECTIONS == CONN
 
 /* Counts how often connections to the same peer are established and then fall silent. This reveals
  * faults that path probes miss. For example, if a second NIC has the peer's MAC address, the switch
- * delivers to whichever of them sent last, so the fault disappears whenever the peer transmits. */
-static void count_flap(struct conn_flaps *flaps, const struct conn *conn, struct instant now)
+ * delivers to whichever of them sent last, so the fault disappears whenever the peer transmits.
+ * We may still hear such a peer, and only our probes show that it does not hear us. */
+static void count_flap(struct core *core, const struct conn *conn)
 {
+	const struct path_verdict *path = verdict_find(&core->route, &conn->uid);
+	struct conn_flaps *flaps = &core->member.conns.flaps;
+	struct instant now = core->node.out.now;
 	int64_t pause_ms = instant_diff_ms(now, flaps->at);
+	bool is_silent = instant_diff_ms(now, conn->heard) >= 3 * CONN_PING_MS ||
+			 (path && path->state == PATH_SILENT && conn->state == CONN_UP);
 
-	if (!conn->was_up || instant_diff_ms(now, conn->heard) < 3 * CONN_PING_MS)
+	if (!conn->was_up || !is_silent)
 		return;
 	if (pause_ms > CONN_FLAP_MS)
 		*flaps = (struct conn_flaps){ 1, conn->uid, now };
@@ -37,7 +43,7 @@ static void conn_closed(struct core *core, struct conn *conn, const char *reason
 		dial_ended(&core->member, conn, reason);
 	failure_detector_conn_closed(&core->member, conn);
 	ledger_writer_conn_closed(core->node.writer, conn->id);
-	count_flap(&core->member.conns.flaps, conn, core->node.out.now);
+	count_flap(core, conn);
 	if (conn->was_up)
 		core->member.conns.closed_at = core->node.out.now;
 	core->node.out.counters[METRIC_CONNS_CLOSED] += conn->was_up;

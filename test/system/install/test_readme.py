@@ -138,6 +138,14 @@ def test_recovery_keeps_the_addresses_of_pods(machines, manual, pods):
     pods[0].run("ping", "-c", "1", "-w", READY_S, pods[1].address)
 
 
+def test_manager_returns_from_its_backup(machines, manual):
+    manager = machines[0]
+    manager.type("systemctl stop weftd\n" + manual.take(MANAGERS, "(umask 077"))
+    manager.type("rm -r /etc/weft/* /var/lib/weft/*\n" + manual.take(MANAGERS, "tar -C / -xf"))
+    wait_ready(machines)
+    manager.type("rm weft-backup.tar; weftctl token")
+
+
 def test_policy_of_the_guide(machines, manual):
     """The block fails unless its last line says "allowed". No port is open, so a connection that
     gets through is reset at once."""

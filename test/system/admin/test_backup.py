@@ -70,7 +70,8 @@ def test_one_node_with_an_old_ledger_is_not_enough(cluster):
 def test_nothing_is_lost_once_the_name_points_at_the_new_machine(cluster):
     _, n2, n3, new = cluster.nodes
     point_name(n3, new.address)
-    assert new.agent.wait_ready()["is_leader"]
+    new.agent.wait_ready()
+    new.agent.wait_status(lambda status: status["is_leader"], "the manager to lead again")
     assert settings_of(new) == cluster.settings
     assert_db_only_is_enforced(new)
     wait_open(Dial(new.add_pod("a"), n3.add_pod("b"), "tcp/80"))

@@ -17,6 +17,7 @@ from wefttest.kube import (
     foreign,
     images,
     judges,
+    k3s_programs,
     neighbours,
     peers,
     programs,
@@ -60,8 +61,10 @@ def build(say, options):
         build_missing(beside, say)
     if options.tailscale:
         build_missing({cache.tailscale(): tailscale.build}, say)
+    if options.k3s:
+        build_missing({cache.k3s(): k3s_programs.build}, say)
     ours = list(filter(os.path.isdir, (cache.programs(), cache.images(), cache.peers(), *suites,
-                                       *beside, cache.tailscale())))
+                                       *beside, cache.tailscale(), cache.k3s())))
     say("complete: " + f"\n{' ' * 10}and ".join(ours))
     others = sorted(set(glob.glob(os.path.join(cache.root(), "*-v*"))) - set(ours))
     if others:
@@ -82,6 +85,7 @@ def main(argv):
                         help="also MetalLB and Istio's CNI plugin")
     parser.add_argument("--tailscale", action="store_true",
                         help="also Tailscale, for test/bench/dataplane and test/system/lines")
+    parser.add_argument("--k3s", action="store_true", help="also k3s, for its journeys")
     options = parser.parse_args(argv)
     begun = time.monotonic()
 

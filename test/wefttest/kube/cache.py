@@ -12,6 +12,7 @@ fills it once, outside the checkout. This module says where it is, and whether i
     e2e-VERSION-KEY        Kubernetes' tests of SIG Network; the same
     metallb-VERSION        MetalLB; only build --neighbours makes it
     istio-VERSION          Istio's CNI plugin and its installer; the same
+    k3s-VERSION-KEY        k3s, its manifests and its installer; only build --k3s makes it
     cache                  Go's modules and objects
 
 With WEFT_KUBE_BINARIES=DIR the programs of that directory are copied and not built, as from a
@@ -55,6 +56,7 @@ ENGINE = "v0.8.0"  # of kube-network-policies
 POLICY_API = "v0.3.1"
 METALLB = "v0.16.2"
 ISTIO = "v0.0.0-20260827124520-eed52ebb66ad"  # its releases have no tags that Go accepts
+K3S = "v1.35.1-0.20260211145931-c5b158798933"  # nor have these
 COMMAND = "test/tools/build-kube"
 KUBERNETES_NAMES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet",
                     "kube-proxy", "kubectl")
@@ -62,6 +64,7 @@ PROGRAM_SOURCES = ("programs.py", "src/*")
 IMAGE_SOURCES = (*PROGRAM_SOURCES, "images.py", "containerd.py")
 PEER_SOURCES = ("peers.py",)
 TAILSCALE_SOURCES = ("tailscale.py", "../bench/control/*")
+K3S_SOURCES = ("k3s_programs.py",)
 SUITE_SOURCES = ("programs.py", "judges.py", "src/*/*")
 JUDGE_SOURCES = ("programs.py", "foreign.py", "../../judge/foreign/*")
 E2E_SOURCES = ("programs.py", "sig_network.py", "src/netpol/main.go")
@@ -95,6 +98,10 @@ def peers():
 
 def tailscale():
     return os.path.join(root(), f"tailscale-{TAILSCALE}-{key(TAILSCALE_SOURCES)}")
+
+
+def k3s():
+    return os.path.join(root(), f"k3s-{K3S}-{key(K3S_SOURCES)}")
 
 
 def suites():

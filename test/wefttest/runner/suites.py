@@ -36,7 +36,7 @@ SLOW_NEEDS = {
     "image": [("push registry",)],
     "install": [("deb boot tarball",)],
     "journey": [("compose tarball",), ("podman", "test/tools/build-runtimes")],
-    "kube": [KUBERNETES, ("compose",)],
+    "kube": [KUBERNETES, ("compose wireguard", "test/tools/build-kube --k3s")],
     "leader": [("etcd",)],
     "lines": [("wireguard",)],
     "lint": [("metrics",)],

@@ -139,7 +139,8 @@ static void print_blocks(struct arena *arena, const Weft__Local__Status *status)
 	char bar[BAR_CELLS + 1] = "";
 
 	if (status->blocks_total == 0) {
-		show_line("%s: this node has no ledger yet; run 'weftctl status'", status->range);
+		show_line("%s%sthis node has no ledger yet; run 'weftctl status'", status->range,
+			  *status->range ? ": " : "");
 		print_own(status, &usage);
 		return;
 	}
@@ -290,7 +291,7 @@ static void print_address(const Weft__Local__Status *status, const char *ip, boo
 								  : "not known");
 	if (*address->block)
 		print_paragraph("block", "%s", address->block);
-	else
+	else if (*status->range)
 		print_paragraph("range", "%s%s%s", status->range, *status->range6 ? " and " : "",
 				status->range6);
 	if (*address->owner)

@@ -452,8 +452,9 @@ static void print_brief(const Weft__Local__Status *status)
 
 	print_paragraph("this node", "%s%s%s", print_format_node(TEXT_BUF(NODE), status->name),
 			*status->underlay ? " at " : "", status->underlay);
-	print_paragraph("pods", "%u here, in %s%s%s", status->pods_up, range,
-			*range && *status->range6 ? " and " : "", status->range6);
+	if (*status->range)
+		print_paragraph("pods", "%u here, in %s%s%s", status->pods_up, range,
+				*range && *status->range6 ? " and " : "", status->range6);
 	if (*status->leader)
 		print_paragraph("leader", "%.67s",
 				status->is_leader ? "this node" : status->leader);
@@ -514,7 +515,8 @@ static void print_cluster(const Weft__Local__Status *status)
 {
 	char uuid[TEXT_UUID_MAX], blocks[64];
 
-	print_paragraph("range", "%s in blocks of /%u", status->range, status->block_len);
+	if (*status->range)
+		print_paragraph("range", "%s in blocks of /%u", status->range, status->block_len);
 	if (*status->range6)
 		print_paragraph("IPv6", "%s in blocks of /64%s%s", status->range6,
 				*status->overlay_ip6 ? "; this node has " : "",
@@ -642,7 +644,7 @@ static void print_status(struct arena *arena, const Weft__Local__Status *status,
 		print_brief(status);
 	}
 	encryption_print(arena, status, verbose);
-	print_policies(status->enforcing);
+	print_policies(*status->range ? status->enforcing : NULL);
 	access_print_status(arena, status);
 	if (verbose || status->health != HEALTH_WELL)
 		print_obstacles(arena, status);

@@ -89,6 +89,21 @@ static bool overlaps_services(struct prefix range, struct ip_prefix known)
 	return services.len && (prefix_has(services, range.ip) || prefix_has(range, services.ip));
 }
 
+/* Neither another range nor --allow-overlap would help, because the runtime would go on using that
+ * network. The agent cannot tell k3s from other clusters, so it gives the advice for both. */
+static int check_no_rival(struct agent *agent, struct prefix range, struct err *err)
+{
+	const char *rival = host_range_find_rival(dataplane_route_socket(agent->kernel), range);
+
+	if (!rival)
+		return 0;
+	return err_refuse(err, EEXIST,
+			  "%s is using the range %s on this node. On k3s, set "
+			  "flannel-backend=none and disable-network-policy, and reboot, as in "
+			  "docs/install/k3s.md. Otherwise follow docs/install/migrate.md",
+			  rival, RANGE_TEXT(range));
+}
+
 /* A range that Weft has found by itself probably belongs to the network that serves this node, if
  * there is one. Just after a boot, that network has no routes yet, so we look for its CNI file. */
 static int check_no_other_network(const struct agent *agent, struct prefix range, struct err *err)
@@ -125,7 +140,7 @@ static int choose_range(struct agent *agent, const struct k8s_news *news, struct
 			"the range %s overlaps the Services: set WEFT_RANGE to a free one",
 			RANGE_TEXT(*ret));
 	}
-	if (agent_host_check_range(agent, *ret, err) < 0)
+	if (check_no_rival(agent, *ret, err) < 0 || agent_host_check_range(agent, *ret, err) < 0)
 		return -err->code;
 	return is_auto && !of_ledger.len ? check_no_other_network(agent, *ret, err) : 0;
 }

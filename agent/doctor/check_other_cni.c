@@ -12,7 +12,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/array.h"
 #include "doctor/private.h"
 #include "io/netlink/netlink.h"
 #include "io/os/cni_install.h"
@@ -39,21 +38,18 @@ static const struct kube_proxy_rules *find_proxy_rules(struct doctor_ctx *ctx)
 
 /* ---- what other networks leave behind */
 
-static const struct {
-	const char *link, *owner;
-} leftovers[] = {
-	{ "cni0", "the bridge plugin or flannel" },
-	{ "flannel.1", "flannel" },
-	{ "weave", "Weave Net" },
-	{ "vxlan.calico", "Calico" },
-	{ "cilium_host", "Cilium" }, /* deleting it also deletes cilium_net */
-	{ "cilium_vxlan", "Cilium" },
-};
-
 static void report_link(struct doctor_ctx *ctx, const struct rtnl_link *link, const char *owner)
 {
 	size_t ports = 0;
 
+	/* That network is probably running, and the agent's reason for waiting says what to do. */
+	if (!ctx->range.len) {
+		*doctor_add(ctx) = (struct finding){
+			.level = FINDING_NOTE,
+			.fact = FMT("the interface %s belongs to %s", link->name, owner),
+		};
+		return;
+	}
 	for (size_t i = 0; i < ctx->links.n; i++)
 		ports += ctx->links.items[i].master == link->ifindex;
 	*doctor_add(ctx) = (struct finding){
@@ -98,11 +94,11 @@ static void check_conflists(struct doctor_ctx *ctx)
 const char *check_networks(struct doctor_ctx *ctx)
 {
 	check_conflists(ctx);
-	for (size_t i = 0; i < ARRAY_SIZE(leftovers); i++) {
-		const struct rtnl_link *link = rtnl_link_named(&ctx->links, leftovers[i].link);
+	for (size_t i = 0; i < ctx->links.n; i++) {
+		const struct rtnl_link *link = &ctx->links.items[i];
 
-		if (link)
-			report_link(ctx, link, leftovers[i].owner);
+		if (host_range_network_of(link))
+			report_link(ctx, link, host_range_network_of(link));
 	}
 	return "no other pod network has left files or interfaces behind";
 }

@@ -50,7 +50,7 @@ static struct ip find_other_address(const struct doctor_ctx *ctx)
 
 			if (address->ifindex == link->ifindex && address->ip.len == 4 &&
 			    address->scope == RT_SCOPE_UNIVERSE &&
-			    !prefix_has(ctx->range, ip_to4(&address->ip)))
+			    (!ctx->range.len || !prefix_has(ctx->range, ip_to4(&address->ip))))
 				return address->ip;
 		}
 	}

@@ -189,9 +189,10 @@ void collect_gather(struct doctor_ctx *ctx, const struct doctor_agent *agent, st
 		(access("/etc/os-release", F_OK) < 0 && access("/usr/lib/os-release", F_OK) < 0);
 	(void)uname(&ctx->host); /* fails only for an invalid pointer */
 	gather_options(ctx);
-	ctx->range = ctx->options.config.range;
 	if (ctx->status)
 		text_parse_prefix(ctx->status->range, &ctx->range.ip, &ctx->range.len, NULL);
+	else if (!ctx->options.config.range_is_auto)
+		ctx->range = ctx->options.config.range;
 	gather_links(ctx);
 	open_rules(ctx);
 }

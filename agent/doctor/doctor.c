@@ -14,6 +14,7 @@ enum need {
 	SETTINGS = 1 << 1,
 	LINKS = 1 << 2,
 	HOST_FILES = 1 << 3,
+	RANGE = 1 << 4,
 };
 
 /* The checks run in this order, with causes before their effects. A check that explains a fault can
@@ -30,17 +31,17 @@ static const struct check {
 	{ "underlay", check_underlay, SETTINGS | LINKS },
 	{ "sysctl", check_sysctl, SETTINGS | LINKS },
 	{ "tcp", check_tcp, SETTINGS | LINKS },
-	{ "tunnel", check_tunnel, SETTINGS | LINKS },
+	{ "tunnel", check_tunnel, SETTINGS | LINKS | RANGE },
 	{ "encryption", check_encryption, SETTINGS },
 	{ "mtu", check_mtu, AGENT },
 	{ "nic", check_nic, SETTINGS | LINKS },
-	{ "forward", check_forward, SETTINGS },
-	{ "routing", check_routing, SETTINGS | LINKS },
+	{ "forward", check_forward, SETTINGS | RANGE },
+	{ "routing", check_routing, SETTINGS | LINKS | RANGE },
 	{ "pods", check_pods, AGENT | LINKS },
 	{ "conntrack", check_conntrack, 0 },
 	{ "neighbours", check_neighbours, LINKS },
 	{ "networks", check_networks, SETTINGS | LINKS },
-	{ "overlap", check_overlap, SETTINGS | LINKS },
+	{ "overlap", check_overlap, SETTINGS | LINKS | RANGE },
 	{ "kube-proxy", check_kube_proxy, SETTINGS },
 	{ "managers", check_managers, LINKS | HOST_FILES },
 	{ "cni", check_cni, SETTINGS },
@@ -57,6 +58,8 @@ static const char *find_missing_input(const struct doctor_ctx *ctx, unsigned nee
 		return DOCTOR_NO_AGENT;
 	if ((needs & SETTINGS) && ctx->why_no_options)
 		return ctx->why_no_options;
+	if ((needs & RANGE) && !ctx->range.len)
+		return "the pod range is not known yet";
 	if ((needs & LINKS) && ctx->why_no_links)
 		return ctx->why_no_links;
 	return (needs & HOST_FILES) && ctx->in_container ? DOCTOR_NO_FILES : NULL;

@@ -53,7 +53,7 @@ struct doctor_ctx {
 	/* Why the settings are unknown, or NULL. If this is set, `options` contains the
 	 * defaults. */
 	const char *why_no_options;
-	struct prefix range;
+	struct prefix range; /* its length is 0 until the range is chosen */
 	struct utsname host;
 	bool in_container; /* the host's /etc, /run and /lib are not visible */
 

@@ -125,7 +125,7 @@ static const char *check_qdisc(struct doctor_ctx *ctx)
 
 /* When to run a check. Some could raise false alarms on a working host, so they run only to explain
  * a failure that has been measured. */
-enum condition { ALWAYS, IN_KUBERNETES, PATH_FAILS, TCP_FAILS };
+enum condition { ALWAYS, HAS_RANGE, IN_KUBERNETES, PATH_FAILS, TCP_FAILS };
 
 static const char *check_tables(struct doctor_ctx *ctx)
 {
@@ -137,7 +137,7 @@ static const struct {
 	const char *(*run)(struct doctor_ctx *ctx);
 	enum condition when;
 } checks[] = {
-	{ check_routing, ALWAYS },    { check_conntrack, ALWAYS },
+	{ check_routing, HAS_RANGE },    { check_conntrack, ALWAYS },
 	{ check_disk, ALWAYS },       { check_macs, ALWAYS },
 	{ check_veths, ALWAYS },      { check_kube_proxy, IN_KUBERNETES },
 	{ check_tunnel, PATH_FAILS }, { check_tables, PATH_FAILS },
@@ -158,8 +158,10 @@ static bool any_path_fails(const struct watch *watch)
 static bool condition_holds(const struct watch *watch, enum condition condition)
 {
 	switch (condition) {
+	case HAS_RANGE:
+		return watch->view.range.len > 0;
 	case IN_KUBERNETES:
-		return watch->config.k8s;
+		return watch->config.k8s && watch->view.range.len > 0;
 	case PATH_FAILS:
 		return any_path_fails(watch);
 	case TCP_FAILS:

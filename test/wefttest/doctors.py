@@ -104,7 +104,8 @@ def start_all(cluster, **settings):
 @contextlib.contextmanager
 def fake_agent(node, **status):
     """Yields the node as a place in which weftctl gets this status instead of the agent's."""
-    status = {"state": "ready", "name": "n1", "agent_version": "9.9.9", **status}
+    status = {"state": "ready", "name": "n1", "agent_version": "9.9.9", "range": "10.32.0.0/12",
+              **status}
     node.run("sh", "-c", f"rm -f /tmp/canned; ln -sf canned {FAKE_SOCKET}")
     with fakeagent.FakeAgent(node.root("/tmp/canned"), fakeagent.answers(status=status)):
         yield Behind(node, "", "env", f"WEFT_SOCKET={FAKE_SOCKET}")

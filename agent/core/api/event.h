@@ -441,7 +441,7 @@ struct kernel_report {
 enum { HOST_PEERS_MAX = 32, HOST_PODS_MAX = 256, HOST_TEXT_SIZE = 400, CONNTRACK_USERS = 3 };
 
 struct host_view {
-	struct prefix range;
+	struct prefix range; /* its length is 0 until the range is chosen */
 	struct prefix48 prefix6;
 	bool tcp_fails;
 	size_t n_pods;

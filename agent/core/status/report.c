@@ -332,7 +332,8 @@ static void fill_addresses(struct status_ctx *ctx, Weft__Local__Status *report)
 	struct ip_prefix range6 = ip6_of_blocks(prefix6, range, range);
 	uint32_t overlay_ip = blocks_overlay_ip(&ctx->ipam->blocks);
 
-	report->range = report_text_prefix(ctx, range);
+	if (!ctx->settings->range_is_open)
+		report->range = report_text_prefix(ctx, range);
 	if (!prefix48_is_none(prefix6))
 		report->range6 =
 			out_text(ctx->out, "%s/%u", report_text_ip(ctx, range6.ip), range6.len);

@@ -79,7 +79,7 @@ static bool is_failing(const struct status_ctx *ctx, const struct uid *uid)
 void report_causes_host_view(const struct status_ctx *ctx, struct host_view *ret)
 {
 	*ret = (struct host_view){
-		.range = ctx->settings->range,
+		.range = ctx->settings->range_is_open ? (struct prefix){ 0 } : ctx->settings->range,
 		.prefix6 = ctx->ipam->ipv6.prefix,
 		.tcp_fails = dial_back_fails(ctx->member) || targets_all_missed(ctx),
 	};

@@ -137,8 +137,8 @@ Weft__Local__Address *report_ipam_address(struct status_ctx *ctx,
 	const struct block_row *row;
 	const struct own_block *own;
 
-	address->state = ADDRESS_IS_OUTSIDE;
-	if (!prefix_has(range, ip))
+	address->state = ctx->settings->range_is_open ? ADDRESS_IS_UNKNOWN : ADDRESS_IS_OUTSIDE;
+	if (ctx->settings->range_is_open || !prefix_has(range, ip))
 		return address;
 	row = block < ctx->view->n_blocks ? &ctx->view->blocks[block] : NULL;
 	own = blocks_find(&ctx->ipam->blocks, block);

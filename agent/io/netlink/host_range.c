@@ -24,6 +24,26 @@ static bool is_our_link(const struct rtnl_links *links, uint32_t ifindex)
 	return link && (host_is_tunnel(link) || rtnl_is_host_veth(link->name));
 }
 
+const char *host_range_network_of(const struct rtnl_link *link)
+{
+	static const struct {
+		const char *link, *network;
+	} known[] = {
+		{ "cni0", "the bridge plugin or flannel" },
+		{ "flannel.1", "flannel" },
+		{ "flannel-wg", "flannel" },
+		{ "weave", "Weave Net" },
+		{ "vxlan.calico", "Calico" },
+		{ "cilium_host", "Cilium" }, /* deleting it also deletes cilium_net */
+		{ "cilium_vxlan", "Cilium" },
+	};
+
+	for (size_t i = 0; link && i < ARRAY_SIZE(known); i++)
+		if (strcmp(link->name, known[i].link) == 0)
+			return known[i].network;
+	return NULL;
+}
+
 /* ---- finding other programs' routes inside the pod range */
 
 struct overlap {
@@ -31,6 +51,7 @@ struct overlap {
 	struct rtnl_links links;
 	bool found;
 	struct rtnl_route route;
+	const struct rtnl_link *rival; /* another pod network's link with such a route, or NULL */
 };
 
 static bool may_conflict(const struct rtnl_route *route)
@@ -49,31 +70,48 @@ static bool may_conflict(const struct rtnl_route *route)
 static void look_for_overlap(void *arg, const struct nlmsghdr *message)
 {
 	struct overlap *overlap = arg;
+	const struct rtnl_link *link;
 	struct rtnl_route route;
 
-	if (overlap->found || !rtnl_read_route(message, &route) || !may_conflict(&route))
+	if (!rtnl_read_route(message, &route) || !may_conflict(&route))
 		return;
 	if (route.dst.len < overlap->range.len || !ip_prefix_has(overlap->range, &route.dst.ip) ||
 	    is_our_link(&overlap->links, route.oif))
 		return;
+	/* Many networks use cni0, so any other link tells more. */
+	link = rtnl_link_at(&overlap->links, route.oif);
+	if (host_range_network_of(link) && (!overlap->rival || strcmp(link->name, "cni0") != 0))
+		overlap->rival = link;
+	if (!overlap->found)
+		overlap->route = route;
 	overlap->found = true;
-	overlap->route = route;
 }
 
 static void forget_overlap(void *arg)
 {
-	((struct overlap *)arg)->found = false;
+	struct overlap *overlap = arg;
+
+	overlap->found = false;
+	overlap->rival = NULL;
+}
+
+/* The caller frees overlap->links. */
+static int find_overlap(struct netlink *nl, struct overlap *overlap, struct err *err)
+{
+	int result = rtnl_list_links(nl, &overlap->links, err);
+
+	if (result < 0)
+		return result;
+	return rtnl_dump(nl, RTM_GETROUTE, overlap->range.ip.len == 16 ? AF_INET6 : AF_INET, 0,
+			 look_for_overlap, forget_overlap, overlap, err);
 }
 
 int host_range_overlap(struct netlink *nl, struct ip_prefix range, struct err *err)
 {
 	struct overlap overlap = { .range = range };
 	const struct rtnl_link *link;
-	int result = rtnl_list_links(nl, &overlap.links, err);
+	int result = find_overlap(nl, &overlap, err);
 
-	if (result == 0)
-		result = rtnl_dump(nl, RTM_GETROUTE, range.ip.len == 16 ? AF_INET6 : AF_INET, 0,
-				   look_for_overlap, forget_overlap, &overlap, err);
 	if (result == 0 && overlap.found) {
 		link = rtnl_link_at(&overlap.links, overlap.route.oif);
 		result = err_refuse(err, EEXIST,
@@ -84,6 +122,17 @@ int host_range_overlap(struct netlink *nl, struct ip_prefix range, struct err *e
 	}
 	free(overlap.links.items);
 	return result;
+}
+
+const char *host_range_find_rival(struct netlink *nl, struct prefix range)
+{
+	struct overlap overlap = { .range = ip_prefix_from4(range) };
+	const char *network = find_overlap(nl, &overlap, &(struct err){ 0 }) == 0
+				      ? host_range_network_of(overlap.rival)
+				      : NULL;
+
+	free(overlap.links.items);
+	return network;
 }
 
 /* ---- finding gateways, DNS servers and connected hosts inside the pod range */

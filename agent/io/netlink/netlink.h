@@ -739,6 +739,10 @@ int host_range_overlap(struct netlink *nl, struct ip_prefix range, struct err *e
  * fails if the range contains one of the host's gateways or DNS servers, or the remote end of a TCP
  * connection. Routing the range to pods would make those machines unreachable. */
 int host_range_check(struct netlink *nl, struct prefix range, struct err *err);
+/* Returns the name of the pod network that has made this link, such as "flannel", or NULL. */
+const char *host_range_network_of(const struct rtnl_link *link);
+/* Returns the name of another pod network that has routes inside the range, or NULL. */
+const char *host_range_find_rival(struct netlink *nl, struct prefix range);
 /* Suggests another pod range that passes this check. Its length is 0 if there is none. */
 struct prefix host_range_find_free(struct netlink *nl, struct prefix rejected);
 

@@ -12,6 +12,7 @@ static void dispatch_k8s(struct core *core, const struct request *request)
 	k8s_update(&core->node, request);
 	policy_store_update(&core->policy, request->k8s);
 	labels_update(&core->policy, request->k8s);
+	bypass_update(&core->policy, request->k8s);
 	jwt_review_update(&core->leader, request->k8s);
 	node_gc_update(&core->leader, request->k8s);
 	core->member.dial.changed = true;
@@ -40,8 +41,15 @@ static void dispatch_status(struct core *core, const struct request *request)
 
 static void dispatch_add(struct core *core, const struct request *request)
 {
+	bypass_called(&core->policy);
 	if (labels_asked(&core->policy, request))
 		pod_requests_add(&core->pod, request);
+}
+
+static void dispatch_del(struct core *core, const struct request *request)
+{
+	bypass_called(&core->policy);
+	pod_requests_del(&core->pod, request);
 }
 
 static void dispatch_pod_update(struct core *core, const struct request *request)
@@ -88,7 +96,7 @@ void dispatch_local_request(struct core *core, const struct request *request)
 	case REQUEST_UPDATE:
 		return dispatch_pod_update(core, request);
 	case REQUEST_DEL:
-		return pod_requests_del(&core->pod, request);
+		return dispatch_del(core, request);
 	case REQUEST_CHECK:
 		return pod_requests_check(&core->pod, request);
 	case REQUEST_GC:

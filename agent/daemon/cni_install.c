@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/api/out.h"
 #include "io/os/helper.h"
 
 enum { POLL_MS = 60000 };
@@ -136,6 +137,7 @@ static void report_configuration(struct agent *agent, const struct visit *visit)
 			 "pods can be attached -> %s/" CNI_CONF_NAME " written",
 			 options->cni_conf_dir);
 	report_other_networks(agent, visit);
+	agent->cni_install->changed |= !agent->cni_install->configured;
 	agent->cni_install->configured = true;
 }
 
@@ -186,15 +188,20 @@ void agent_cni_install_open(struct agent *agent)
 static void notify_core(struct agent *agent)
 {
 	struct agent_cni_install *cni_install = agent->cni_install;
+	struct event event = { .type = EVENT_RUNTIME,
+			       .runtime = { .trouble = cni_install->trouble,
+					    .warning = cni_install->warning,
+					    .warning_code = cni_install->warning_code } };
+	char directories[TEXT_LEN_MAX + 1];
 
 	if (!cni_install->changed)
 		return;
 	cni_install->changed = false;
-	agent_event(agent,
-		    &(struct event){ .type = EVENT_RUNTIME,
-				     .runtime = { .trouble = cni_install->trouble,
-						  .warning = cni_install->warning,
-						  .warning_code = cni_install->warning_code } });
+	text_line(directories, "%s and %s", agent->options->cni_conf_dir,
+		  agent->options->cni_bin_dir);
+	if (cni_install->configured)
+		event.runtime.directories = directories;
+	agent_event(agent, &event);
 }
 
 void agent_cni_install_turn(struct agent *agent)

@@ -104,6 +104,7 @@ Weft__Local__Request *message_encode(const struct message *message, struct arena
 	if (message->host.ip_len > 0)
 		kube->host_ip = arena_strdup(arena, text_ip(TEXT_BUF(IP), message->host.ip,
 							    message->host.ip_len));
+	kube->lacks_network = message->host.lacks_network;
 	kube->services = protobuf_borrow_string(message->services ?: "");
 	kube->stale_ms = message->stale_ms;
 	kube->jwt = protobuf_borrow_string(message->jwt);

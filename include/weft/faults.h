@@ -343,7 +343,14 @@ enum fault_level {
 	  "reboots or gets a new address must wait for that node", \
 	  "start its machine or its agent. If it has a new address, point its DNS name there, " \
 	  "or run 'weftctl join ADDRESS' here", \
-	  "start its machine, or Weft's pod there")
+	  "start its machine, or Weft's pod there") \
+	X(FAULT_NOT_CALLED, "not-called", IS_NODE, \
+	  "the container runtime on {node} does not call Weft", \
+	  "new pods there do not start, or use another network", \
+	  "Weft's files are in {detail}. For Debian's containerd, set bin_dir = \"/opt/cni/bin\" " \
+	  "in /etc/containerd/config.toml, and restart it. On k3s, turn flannel off as in " \
+	  "docs/install/k3s.md. For other directories, set the Helm values cni.confDir and " \
+	  "cni.binDir")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

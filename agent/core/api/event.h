@@ -249,6 +249,7 @@ struct k8s_news {
 	uint64_t stale_ms; /* how long the API watches have been broken; 0 if they work */
 	struct service_ranges services;
 	struct ip host_ip; /* this Node's address, if known */
+	bool lacks_network; /* the kubelet says that its runtime has no CNI configuration */
 	bool ranges_unknown;
 	/* The pod range in the ledger that the API server stores, and Kubernetes' own pod CIDR.
 	 * Each has a prefix length of 0 if it does not exist. */
@@ -527,6 +528,8 @@ struct event {
 		struct {
 			const char *trouble, *warning;
 			enum fault_code warning_code;
+			/* Where Weft's CNI files are, or NULL until they are all written. */
+			const char *directories;
 		} runtime;
 		struct {
 			size_t n;

@@ -154,6 +154,8 @@ struct object {
 			 * limits. */
 			const struct pod_identity *identity;
 			uint32_t ip; /* status.podIP; 0 if unset or the pod has terminated */
+			bool needs_network; /* the pod is starting or running */
+			bool has_volumes;   /* it may wait for a volume before it gets a network */
 		} pod;
 	};
 };

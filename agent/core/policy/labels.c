@@ -149,6 +149,14 @@ static bool describes(const struct announced_pod *announced, const struct pod *p
 	return pod->uid[0] ? has_uid(announced, pod->uid) : announced->ip == pod->ip;
 }
 
+bool labels_is_attached(const struct policy_ctx *ctx, const struct announced_pod *announced)
+{
+	for (size_t i = 0; i < ctx->ipam->pods.n; i++)
+		if (describes(announced, ctx->ipam->pods.items[i]))
+			return true;
+	return false;
+}
+
 static void relabel_pods(struct policy_ctx *ctx, const struct announced_pod *announced)
 {
 	for (size_t i = 0; i < ctx->ipam->pods.n; i++) {
@@ -186,7 +194,11 @@ static void announce_pod(struct policy_ctx *ctx, const struct object *object)
 {
 	struct labelling *all = &ctx->labelling;
 	const char *name = out_text(ctx->out, "%s/%s", object->ns, object->name);
-	struct announced_pod announced = { .ip = object->pod.ip, .listed = true };
+	struct announced_pod announced = { .ip = object->pod.ip,
+					   .needs_network = object->pod.needs_network,
+					   .has_volumes = object->pod.has_volumes,
+					   .since = ctx->out->now,
+					   .listed = true };
 	size_t at = announced_position(all, name);
 
 	if (find_announced(all, name, object->gone ? object->pod.uid : ""))

@@ -217,6 +217,8 @@ struct labelling {
 		char *name; /* "namespace/name" on the heap; the array is sorted by it */
 		char uid[POD_UID_MAX + 1];
 		uint32_t ip;
+		bool needs_network, has_volumes; /* as in struct object */
+		struct instant since;            /* when weft-kube last reported the pod */
 		/* A counted reference to the pod's identity, or NULL if we have none for it. */
 		const struct held_identity *identity;
 		bool listed; /* the pod appears in the newest list */
@@ -232,6 +234,8 @@ struct labelling {
 
 void labels_start(struct policy_ctx *ctx);
 void labels_update(struct policy_ctx *ctx, const struct k8s_news *news);
+/* Whether Weft has given this pod an interface. */
+bool labels_is_attached(const struct policy_ctx *ctx, const struct announced_pod *announced);
 
 /* Remembers the labels of an ADD request. If they are too large, refuses the request and returns
  * false. */
@@ -266,6 +270,23 @@ bool names_are_relearnt(const struct policy_ctx *ctx);
 /* Returns a number that changes whenever a local pod does. */
 uint64_t names_local_version(const struct policy_ctx *ctx);
 uint64_t names_version(const struct policy_ctx *ctx);
+
+/* ---- bypass.c: noticing that the container runtime does not call Weft */
+
+struct bypass {
+	char directories[TEXT_LEN_MAX + 1]; /* where the CNI files are; empty until they are */
+	struct instant installed_at;
+	bool was_called; /* an ADD or a DEL has come since the agent started */
+	struct instant called_at;
+	bool lacks_network; /* the kubelet says that its runtime has no CNI configuration */
+	struct instant lacks_since;
+};
+
+void bypass_installed(struct policy_ctx *ctx, const char *directories);
+void bypass_called(struct policy_ctx *ctx);
+void bypass_update(struct policy_ctx *ctx, const struct k8s_news *news);
+/* Returns what shows that the runtime does not call Weft, or NULL. */
+const char *bypass_evidence(struct policy_ctx *ctx);
 
 /* ---- orphans.c: detecting pods whose CNI DEL was lost */
 
@@ -356,6 +377,7 @@ struct policy_ctx {
 	struct policies *policies;
 	struct policy_store store;
 	struct labelling labelling;
+	struct bypass bypass;
 	struct enforcing enforcing;
 	struct refusals *refusals; /* NULL until the first packet is refused */
 	struct counters *counters; /* NULL until the counters are first requested */

@@ -296,6 +296,18 @@ static void add_public_network(struct status_ctx *ctx, Weft__Local__Status *repo
 									       : list });
 }
 
+static void add_bypass(struct status_ctx *ctx, Weft__Local__Status *report)
+{
+	const char *evidence = bypass_evidence(ctx->policy);
+
+	if (evidence && health_agent_state(ctx) == AGENT_IS_READY)
+		report_add(ctx, report,
+			   (struct fault_draft){ .code = FAULT_NOT_CALLED,
+						 .node = ctx->settings->name,
+						 .why = evidence,
+						 .detail = ctx->policy->bypass.directories });
+}
+
 void report_causes(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	const char *self = ctx->settings->name, *refusal = shared_store_refusal(ctx->leader);
@@ -343,4 +355,5 @@ void report_causes(struct status_ctx *ctx, Weft__Local__Status *report)
 	add_own(ctx, report, FAULT_POLICY_BUDGET,
 		acl_excess(ctx->policy->policies, &ctx->out->arena), NULL);
 	add_own(ctx, report, FAULT_FOREIGN_PODS, report_foreign_pods(ctx), NULL);
+	add_bypass(ctx, report);
 }

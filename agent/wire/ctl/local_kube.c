@@ -266,6 +266,7 @@ bool local_kube_decode_update(const Weft__Local__Kube *from, struct arena *arena
 		if (!decode_finding(from->findings[i], &findings[i], err))
 			return false;
 	ret->services = decode_services(arena_strdup(arena, from->services));
+	ret->lacks_network = from->lacks_network;
 	ret->ranges_unknown = from->ranges_unknown;
 	(void)text_parse_prefix(from->ledger_range, &ret->ledger_range.ip, &ret->ledger_range.len,
 				NULL);

@@ -26,6 +26,8 @@
 #define NETWORK_TYPE    "NetworkUnavailable"
 #define NETWORK_REASON  "WeftIsUp"
 #define DOWN_REASON     "WeftIsDown"
+/* What a kubelet puts into the condition Ready while its runtime has no CNI configuration. */
+#define NO_NETWORK_REASON "NetworkPluginNotReady"
 
 #define HEAD_ANNOTATION "weft/head"
 #define LEADERS         "weft/leaders"
@@ -49,6 +51,11 @@ static cJSON *parse(struct bytes value)
 static const char *string_of(const cJSON *json)
 {
 	return cJSON_IsString(json) ? json->valuestring : "";
+}
+
+static bool begins(struct bytes value, const char *text)
+{
+	return value.len >= strlen(text) && memcmp(value.data, text, strlen(text)) == 0;
 }
 
 /* Decodes an identifier, such as an object's name or resourceVersion. Identifiers end up in lookup
@@ -176,7 +183,12 @@ static void find_network(struct bytes conditions, struct k8s_item *ret)
 	if (!json_cut_begin(&cut, conditions, '['))
 		return;
 	while (json_cut_element(&cut, &one)) {
-		if (!bytes_are(json_cut_field(one, "type"), "\"" NETWORK_TYPE "\""))
+		struct bytes type = json_cut_field(one, "type");
+
+		if (bytes_are(type, "\"Ready\""))
+			ret->host.lacks_network = memmem(one.data, one.len, NO_NETWORK_REASON,
+							 strlen(NO_NETWORK_REASON));
+		if (!bytes_are(type, "\"" NETWORK_TYPE "\""))
 			continue;
 		ret->network_up = bytes_are(json_cut_field(one, "status"), "\"False\"");
 		ret->network_ours =
@@ -773,6 +785,23 @@ static void put_metadata(struct writer *w, enum k8s_resource resource, struct by
 	put_text(w, "}");
 }
 
+/* The kubelet mounts a pod's volumes before it asks for a network. These kinds never keep it
+ * waiting, and nearly every pod has the first. */
+static bool may_await_volumes(struct bytes spec)
+{
+	struct json_cut volumes;
+	struct bytes volume;
+
+	if (!json_cut_begin(&volumes, json_cut_field(spec, "volumes"), '['))
+		return false;
+	while (json_cut_element(&volumes, &volume)) {
+		if (!begins(json_cut_field(volume, "name"), "\"kube-api-access-") &&
+		    json_cut_field(volume, "emptyDir").len == 0)
+			return true;
+	}
+	return false;
+}
+
 static void put_spec(struct writer *w, enum k8s_resource resource, struct bytes spec, bool brief)
 {
 	bool is_policy = resource == KUBE_POLICIES || resource == KUBE_CLUSTER_POLICIES;
@@ -792,22 +821,25 @@ static void put_spec(struct writer *w, enum k8s_resource resource, struct bytes 
 		put_key(w, "spec", "{");
 		put_containers(w, spec, "initContainers");
 		put_containers(w, spec, "containers");
+		if (may_await_volumes(spec))
+			put_key(w, "volumes", "[{}]");
 		put_text(w, "}");
 	}
 }
 
 /* Writes the pod's IP address. If the agent finds a running pod that it has no record of, it uses
  * the address to work out which Pod object that is. Terminated pods are skipped, because they still
- * show an address that may have been reassigned. */
+ * show an address that may have been reassigned. A pod that awaits its address shows its phase. */
 static void put_address(struct writer *w, struct bytes status)
 {
 	struct bytes phase = json_cut_field(status, "phase");
+	bool has_address = json_cut_field(status, "podIP").len > 0;
 
-	if (json_cut_field(status, "podIP").len == 0 || bytes_are(phase, "\"Succeeded\"") ||
-	    bytes_are(phase, "\"Failed\""))
+	if ((!has_address && !bytes_are(phase, "\"Pending\"")) ||
+	    bytes_are(phase, "\"Succeeded\"") || bytes_are(phase, "\"Failed\""))
 		return;
 	put_key(w, "status", "{");
-	put_field(w, status, "podIP", WORD_BYTES);
+	put_field(w, status, has_address ? "podIP" : "phase", WORD_BYTES);
 	put_text(w, "}");
 }
 

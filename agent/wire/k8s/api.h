@@ -71,6 +71,7 @@ struct k8s_item {
 		/* The address that the kubelet uses as hostIP; length 0 if none. */
 		uint8_t ip[16], ip_len;
 		char pod_cidr[KUBE_RANGE_SIZE]; /* the Node's IPv4 pod CIDR, or "" if it has none */
+		bool lacks_network;             /* its runtime has found no CNI configuration */
 	} host;
 	/* The Node's first IPv4 InternalIP, or failing that its ExternalIP, or 0 if it has
 	 * neither. */

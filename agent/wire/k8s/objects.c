@@ -345,7 +345,7 @@ static bool read_containers(const struct field *list, bool only_sidecars, struct
 
 /* Reads a pod's IP address from its status. A terminated pod is skipped, because it still shows its
  * old address, which may belong to another pod by now. */
-static void read_address(const cJSON *status, uint32_t *ret)
+static void read_status(const cJSON *status, struct object *ret)
 {
 	const char *phase = cJSON_GetStringValue(json_member(status, "phase"));
 	const char *ip = cJSON_GetStringValue(json_member(status, "podIP"));
@@ -353,10 +353,11 @@ static void read_address(const cJSON *status, uint32_t *ret)
 
 	if (phase && (strcmp(phase, "Succeeded") == 0 || strcmp(phase, "Failed") == 0))
 		return;
+	ret->pod.needs_network = phase || ip;
 	if (ip && text_parse_ip(ip, parsed.b, &parsed.len))
 		/* Weft identifies a pod by its IPv4 address, which also forms the last 32 bits of
 		 * its IPv6 address. */
-		*ret = ip_last4(&parsed);
+		ret->pod.ip = ip_last4(&parsed);
 }
 
 /* Decodes a Pod's address, uid, labels and named ports. The uid must match the one that the
@@ -376,7 +377,8 @@ static void read_pod(const struct field *root, const struct field *metadata, str
 	struct named_ports ports = { 0 };
 
 	ret->pod.uid = "";
-	read_address(json_member(root->json, "status"), &ret->pod.ip);
+	read_status(json_member(root->json, "status"), ret);
+	ret->pod.has_volumes = json_member(spec.json, "volumes");
 	if (mirror.json || uid.json)
 		(void)field_text(mirror.json ? &mirror : &uid, SYNTAX_UID, &ret->pod.uid);
 	if (root->reading->error || !field_labels(&labels, &kind.labels) ||

@@ -69,8 +69,8 @@ spec:
         - {name: WEFT_KUBE_GROUP, value: "6786"}
         # "on": a host outside Kubernetes may join with the secret alone, without a pod's token.
         - {{ include "weft.setting" (list $env "WEFT_PLAIN_NODES" "off") }}
-        - {name: WEFT_CNI_BIN_DIR, value: /opt/cni/bin}
-        - {name: WEFT_CNI_CONF_DIR, value: /etc/cni/net.d}
+        - {name: WEFT_CNI_BIN_DIR, value: {{ or .Values.cni.binDir "/opt/cni/bin" }}}
+        - {name: WEFT_CNI_CONF_DIR, value: {{ or .Values.cni.confDir "/etc/cni/net.d" }}}
         {{- with .Values.range }}
         - {name: WEFT_RANGE, value: {{ quote . }}}
         {{- end }}
@@ -115,8 +115,8 @@ spec:
         - {name: run, mountPath: /run/weft}
         - {name: pod, mountPath: /run/weft-pod}
         - {name: state, mountPath: /var/lib/weft}
-        - {name: cni-conf, mountPath: /etc/cni/net.d}
-        - {name: cni-bin, mountPath: /opt/cni/bin}
+        - {name: cni-conf, mountPath: {{ or .Values.cni.confDir "/etc/cni/net.d" }}}
+        - {name: cni-bin, mountPath: {{ or .Values.cni.binDir "/opt/cni/bin" }}}
       - name: weft-kube
         {{- include "weft.image" . | nindent 8 }}
         command: [/usr/sbin/weft-kube]

@@ -72,7 +72,7 @@ struct options {
 	/* Settings for the CNI plugin, which the agent installs for the container runtime. The
 	 * program goes into cni_bin_dir and its configuration into cni_conf_dir; either step is
 	 * skipped if its directory is "". */
-	bool cni_status, pod_annotations;
+	bool cni_status;
 	char cni_bin_dir[OPTIONS_PATH_MAX + 1], cni_conf_dir[OPTIONS_PATH_MAX + 1];
 	/* A second directory for the CNI program, used only if it already exists. */
 	char cni_bin_also[OPTIONS_PATH_MAX + 1];

@@ -501,7 +501,7 @@ static const struct flag all_flags[] = {
 	  "Runtimes then send STATUS and GC requests, and a" NEXT_LINE
 	  "Kubernetes node becomes NotReady while its agent is" NEXT_LINE "not running.",
 	  .by_default = "off" },
-	{ "pod-annotations", "on|off", FLAG_SWITCH(pod_annotations),
+	{ "pod-annotations", "on|off", FLAG_SWITCH(config.pod_annotations),
 	  "Whether pods may choose their own addresses with the" NEXT_LINE
 	  "annotations weft/ip and weft/mac. If this is on, any" NEXT_LINE "pod can do so.",
 	  .by_default = "off" },

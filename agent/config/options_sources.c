@@ -192,7 +192,7 @@ static void note_idle_settings(struct gathering *g, const struct options *o)
 		{ o->path_metrics && !o->metrics.ip_len, "PATH_METRICS",
 		  "without WEFT_METRICS_ADDRESS" },
 		{ o->cni_status && !o->cni_conf_dir[0], "CNI_STATUS", "without WEFT_CNI_CONF_DIR" },
-		{ o->pod_annotations && !o->cni_conf_dir[0], "POD_ANNOTATIONS",
+		{ o->config.pod_annotations && !o->cni_conf_dir[0], "POD_ANNOTATIONS",
 		  "without WEFT_CNI_CONF_DIR" },
 	};
 

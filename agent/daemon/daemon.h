@@ -131,7 +131,6 @@ struct agent {
 	struct ip host_ip; /* the address of this Kubernetes Node, if known */
 	/* The external address that our Kubernetes Node tells us to advertise to peers, or 0. */
 	uint32_t advertised;
-	bool bad_advertise; /* our Node's weft/advertise annotation yields no IPv4 address */
 	size_t n_peers;
 	/* The addresses given with --peer, including those resolved from host names. seeds.c
 	 * allocates and frees the array. */

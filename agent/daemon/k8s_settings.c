@@ -49,7 +49,6 @@ static void follow_own_node(struct agent *agent, const struct k8s_node *node)
 {
 	uint32_t ip = node->advertised ? node->ip : 0;
 
-	agent->bad_advertise = node->bad_advertise;
 	if (node->gone || ip == agent->advertised)
 		return;
 	agent->advertised = ip;

@@ -31,9 +31,8 @@ static bool find_ignored_setting(const struct agent *agent, struct host_fault *r
 	if (*options_value(o, "WEFT_RANGE") && !o->config.range_is_auto && !agent->awaits_range &&
 	    o->config.range.len < agent->range.len)
 		text = "WEFT_RANGE cannot enlarge the cluster's range: run 'weftctl range'";
-	else if (agent->bad_advertise)
-		text = "the annotation weft/advertise must be an IPv4 address, or the word "
-		       "ExternalIP if the Node has one";
+	else if (agent->advertised && o->advertise.len)
+		text = "the annotation weft/advertise has no effect together with WEFT_ADVERTISE";
 	for (const struct options_note *note = o->notes; note; note = note->next)
 		text = text ? arena_printf(&arena, "%s; %s", text, note->text) : note->text;
 	if (!text)

@@ -137,7 +137,7 @@ static const struct {
 	const char *(*run)(struct doctor_ctx *ctx);
 	enum condition when;
 } checks[] = {
-	{ check_routing, HAS_RANGE },    { check_conntrack, ALWAYS },
+	{ check_routing, HAS_RANGE }, { check_conntrack, ALWAYS },
 	{ check_disk, ALWAYS },       { check_macs, ALWAYS },
 	{ check_veths, ALWAYS },      { check_kube_proxy, IN_KUBERNETES },
 	{ check_tunnel, PATH_FAILS }, { check_tables, PATH_FAILS },

@@ -176,8 +176,13 @@ int main(int argc, char **argv)
 	struct log log;
 
 	(void)argc; /* argv ends with NULL */
+	signal(SIGTERM, exit_at_once);
+	signal(SIGINT, exit_at_once);
 	if (flags_parse(&flags, &options, argv, environ, &err) < 0) {
 		fprintf(stderr, "weft-fast: %s\n", err.text);
+		/* A container that exits goes into CrashLoopBackOff. Pods work without us. */
+		if (getpid() == 1 && getenv("KUBERNETES_SERVICE_HOST"))
+			pause();
 		return EXIT_USAGE;
 	}
 	if (options.help)
@@ -186,8 +191,6 @@ int main(int argc, char **argv)
 		printf("weft-fast %s\n", weft_version_text);
 	if (options.help || options.version)
 		return EXIT_SUCCESS;
-	signal(SIGTERM, exit_at_once);
-	signal(SIGINT, exit_at_once);
 	log_init(&log, STDERR_FILENO, options.log_level,
 		 log_style_for(STDERR_FILENO, getenv("JOURNAL_STREAM")));
 	for (int xfrm = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_XFRM);;)

@@ -92,7 +92,8 @@ static int open_known(struct server *helper, uint32_t sum)
 
 static int write_conflist(const struct options *o, struct err *err)
 {
-	struct cni_conflist list = { .newest = o->cni_status, .annotations = o->pod_annotations };
+	struct cni_conflist list = { .newest = o->cni_status,
+				     .annotations = o->config.pod_annotations };
 	struct bytes installed = cni_install_read(o->cni_conf_dir, CNI_CONF_NAME);
 	SCOPED_ARENA(arena);
 	struct bytes wanted = cni_conflist_update(installed, &list, &arena);

@@ -85,7 +85,7 @@ static enum cache_change fill_item(struct cache *items, struct cache_item *item,
 	item->network_ours = from->network_ours;
 	item->network_up = from->network_up;
 	if (!is_new && bytes_equal(item->json, json) && item->address == from->address &&
-	    item->advertised == from->advertised && item->bad_advertise == from->bad_advertise &&
+	    item->advertised == from->advertised &&
 	    memcmp(item->address6, from->address6, sizeof(item->address6)) == 0)
 		return ITEMS_SAME;
 	items->n_gone -= item->gone;
@@ -96,7 +96,6 @@ static enum cache_change fill_item(struct cache *items, struct cache_item *item,
 	item->weight = *from->uid ? weight_of(json) : 0;
 	item->address = from->address;
 	item->advertised = from->advertised;
-	item->bad_advertise = from->bad_advertise;
 	memcpy(item->address6, from->address6, sizeof(item->address6));
 	strcpy(item->uid, from->uid);
 	mark_unsent(items, item);

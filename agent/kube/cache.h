@@ -36,7 +36,6 @@ struct cache_item {
 	bool network_ours;    /* Weft wrote the Node's NetworkUnavailable condition */
 	bool network_up;      /* NetworkUnavailable is False; not sent to the agent */
 	bool advertised;      /* `address` comes from the weft/advertise annotation */
-	bool bad_advertise;   /* that annotation is set, but yields no IPv4 address */
 	struct k8s_host host;
 };
 

@@ -1,13 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* weft-kube talks to the Kubernetes API server on behalf of the local agent. */
 #include <malloc.h>
+#include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <stdnoreturn.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/text.h"
 #include "kube/kube.h"
 #include "log/log.h"
+#include "weft/paths.h"
 #include "weft/version.h"
 
 enum { EXIT_USAGE = 2 };
@@ -66,6 +71,30 @@ static int run_kube(const struct options *options)
 	return over || !options->reset ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
+static void exit_at_once(int number)
+{
+	(void)number;
+	_exit(EXIT_SUCCESS);
+}
+
+/* A container that exits goes into CrashLoopBackOff, and only its log would say why. We stay, and
+ * keep telling the agent, whose status then names the setting. */
+static noreturn void stand_by(const char *reason)
+{
+	char failure[KUBE_TEXT_MAX + 1];
+	struct log log;
+	struct push push = { WEFT_KUBE_SOCKET_PATH, &log, .wait_fd = -1, .calls_only = true };
+	struct push_input news = { .common = { .failure = failure, .is_misconfigured = true } };
+
+	log_init(&log, STDERR_FILENO, LOG_ERR, LOG_STAMPED);
+	text_copy_printable(failure, reason, strnlen(reason, KUBE_TEXT_MAX));
+	news.common.jwt = "";
+	news.common.stale_ms = 1;
+	signal(SIGTERM, exit_at_once);
+	for (;; poll(NULL, 0, KUBE_TICK_SOON_MS))
+		push_update(&push, &news);
+}
+
 int main(int argc, char **argv)
 {
 	struct options options;
@@ -89,6 +118,8 @@ int main(int argc, char **argv)
 		result = find_namespace(&options, &err);
 	if (result < 0) {
 		fprintf(stderr, "weft-kube: %s\n", err.text);
+		if (access(WEFT_POD_DIRECTORY, F_OK) == 0)
+			stand_by(err.text);
 		return EXIT_USAGE;
 	}
 	return run_kube(&options);

@@ -32,7 +32,6 @@ static Weft__Local__KubeNode *encode_node(const struct cache_item *node, struct 
 	if (node->address6[0] != 0)
 		to->address6 = arena_strdup(arena, text_ip(TEXT_BUF(IP), node->address6, 16));
 	to->advertised = node->advertised;
-	to->bad_advertise = node->bad_advertise;
 	to->gone = node->gone;
 	return to;
 }
@@ -105,6 +104,8 @@ Weft__Local__Request *message_encode(const struct message *message, struct arena
 		kube->host_ip = arena_strdup(arena, text_ip(TEXT_BUF(IP), message->host.ip,
 							    message->host.ip_len));
 	kube->lacks_network = message->host.lacks_network;
+	kube->ignored_annotation = protobuf_borrow_string(message->host.ignored);
+	kube->is_misconfigured = message->is_misconfigured;
 	kube->services = protobuf_borrow_string(message->services ?: "");
 	kube->stale_ms = message->stale_ms;
 	kube->jwt = protobuf_borrow_string(message->jwt);

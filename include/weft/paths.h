@@ -40,4 +40,5 @@
 /* If the agent cannot start, it writes the reason to this file for weftctl to show
  * (agent/daemon/standby.c). The file is empty while the agent runs. Its directory exists only in
  * Weft's Kubernetes pod. */
-#define WEFT_OBSTACLE_PATH "/run/weft-pod/obstacle"
+#define WEFT_POD_DIRECTORY "/run/weft-pod"
+#define WEFT_OBSTACLE_PATH WEFT_POD_DIRECTORY "/obstacle"

@@ -64,6 +64,7 @@ struct config {
 	bool etcd;        /* --store is set, so the agent uses etcd through the weft-etcd helper */
 	bool gossip_only; /* --data-plane=off: the agent has no pods, and sets up no routes */
 	bool plain_nodes; /* hosts that Kubernetes does not list may join */
+	bool pod_annotations; /* pods may choose their addresses, with weft/ip and weft/mac */
 	struct networks unmasqueraded;
 	struct networks allowed; /* --allow-from: outside hosts that may connect to pods */
 	/* If another program's forward chain drops packets by default, add rules to it that accept

@@ -183,8 +183,7 @@ struct k8s_node {
 	uint32_t ip;     /* 0 if the Node has no IPv4 address yet */
 	uint8_t ip6[16]; /* all zero if it has no IPv6 address */
 	bool gone;
-	bool advertised;    /* the Node's agent should advertise `ip` to its peers */
-	bool bad_advertise; /* its weft/advertise annotation yields no IPv4 address */
+	bool advertised; /* the Node's agent should advertise `ip` to its peers */
 };
 
 enum finding_result {
@@ -248,8 +247,11 @@ struct k8s_news {
 	const struct object_list *lists;
 	uint64_t stale_ms; /* how long the API watches have been broken; 0 if they work */
 	struct service_ranges services;
-	struct ip host_ip; /* this Node's address, if known */
+	struct ip host_ip;  /* this Node's address, if known */
 	bool lacks_network; /* the kubelet says that its runtime has no CNI configuration */
+	/* An annotation of this Node that is unknown or has an unusable value; otherwise empty. */
+	char ignored_annotation[NAME_LEN_MAX + 1];
+	bool is_misconfigured; /* weft-kube does nothing, because `trouble` is about its settings */
 	bool ranges_unknown;
 	/* The pod range in the ledger that the API server stores, and Kubernetes' own pod CIDR.
 	 * Each has a prefix length of 0 if it does not exist. */

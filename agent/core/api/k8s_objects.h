@@ -154,8 +154,10 @@ struct object {
 			 * limits. */
 			const struct pod_identity *identity;
 			uint32_t ip; /* status.podIP; 0 if unset or the pod has terminated */
-			bool needs_network; /* the pod is starting or running */
-			bool has_volumes;   /* it may wait for a volume before it gets a network */
+			bool chooses_address;        /* it has the annotation weft/ip or weft/mac */
+			bool has_unknown_annotation; /* it has another that begins with weft/ */
+			bool needs_network;          /* the pod is starting or running */
+			bool has_volumes; /* it may wait for a volume before it gets a network */
 		} pod;
 	};
 };

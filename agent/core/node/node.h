@@ -66,6 +66,10 @@ struct k8s {
 	char trouble[TEXT_LEN_MAX + 1];
 	char no_range[TEXT_LEN_MAX + 1]; /* why no pod range could be chosen, or empty */
 	enum node_role role;
+	/* These are copied from weft-kube's last update. */
+	char ignored_annotation[NAME_LEN_MAX + 1];
+	bool is_misconfigured;
+	struct service_ranges services;
 
 	bool has_store; /* weft-kube can reach a ledger in the API server */
 	bool head_read;

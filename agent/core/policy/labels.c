@@ -197,6 +197,9 @@ static void announce_pod(struct policy_ctx *ctx, const struct object *object)
 	struct announced_pod announced = { .ip = object->pod.ip,
 					   .needs_network = object->pod.needs_network,
 					   .has_volumes = object->pod.has_volumes,
+					   .chooses_address = object->pod.chooses_address,
+					   .has_unknown_annotation =
+						   object->pod.has_unknown_annotation,
 					   .since = ctx->out->now,
 					   .listed = true };
 	size_t at = announced_position(all, name);

@@ -217,8 +217,9 @@ struct labelling {
 		char *name; /* "namespace/name" on the heap; the array is sorted by it */
 		char uid[POD_UID_MAX + 1];
 		uint32_t ip;
-		bool needs_network, has_volumes; /* as in struct object */
-		struct instant since;            /* when weft-kube last reported the pod */
+		/* These are as in struct object. */
+		bool needs_network, has_volumes, chooses_address, has_unknown_annotation;
+		struct instant since; /* when weft-kube last reported the pod */
 		/* A counted reference to the pod's identity, or NULL if we have none for it. */
 		const struct held_identity *identity;
 		bool listed; /* the pod appears in the newest list */

@@ -490,7 +490,11 @@ void report_ready(struct status_ctx *ctx, uint32_t client)
 {
 	struct answer *answer = out_alloc(ctx->out, sizeof(*answer));
 
-	(void)pod_requests_ready(ctx->pod, answer);
+	/* An unready pod stops a rollout, before it has taken weft-kube from all nodes. */
+	if (pod_requests_ready(ctx->pod, answer) && ctx->node->k8s.is_misconfigured) {
+		*answer = (struct answer){ .code = ANSWER_NOT_READY };
+		text_line(answer->text, "weft-kube: %s", ctx->node->k8s.trouble);
+	}
 	answer->client = client;
 	out_add(ctx->out, ACTION_ANSWER)->answer = answer;
 }

@@ -72,6 +72,47 @@ static const char *warn_of_length(struct status_ctx *ctx)
 			K8S_NODES_MAX);
 }
 
+static const char *warn_of_annotations(struct status_ctx *ctx)
+{
+	const char *of_node = ctx->node->k8s.ignored_annotation;
+
+	if (strcmp(of_node, "weft/advertise") == 0)
+		return "the annotation weft/advertise must be an IPv4 address, or the word "
+		       "ExternalIP if the Node has one";
+	if (*of_node)
+		return out_text(ctx->out,
+				"this Node's annotation %s has no effect: the only one for Nodes "
+				"is weft/advertise",
+				of_node);
+	for (size_t i = 0; i < ctx->policy->labelling.n_announced; i++) {
+		const struct announced_pod *pod = &ctx->policy->labelling.announced[i];
+
+		if (pod->has_unknown_annotation)
+			return out_text(ctx->out,
+					"an annotation of the pod %s has no effect: the only ones "
+					"for pods are weft/ip and weft/mac",
+					pod->name);
+		if (pod->chooses_address && !ctx->settings->pod_annotations)
+			return out_text(ctx->out,
+					"the annotation weft/ip or weft/mac of the pod %s has no "
+					"effect without WEFT_POD_ANNOTATIONS=on",
+					pod->name);
+	}
+	return NULL;
+}
+
+static const char *warn_of_families(struct status_ctx *ctx)
+{
+	const struct service_ranges *services = &ctx->node->k8s.services;
+
+	if (!services->v6.ip.len || ctx->settings->ipv6)
+		return NULL;
+	return out_text(ctx->out,
+			"the cluster has IPv6 Services, but its pods get only IPv4: set "
+			"WEFT_FAMILIES=%s, as in docs/guides/ipv6.md",
+			services->v4.ip.len ? "v4,v6" : "v6");
+}
+
 static const char *warn_of_etcd(struct status_ctx *ctx)
 {
 	if (!ctx->settings->etcd)
@@ -94,4 +135,6 @@ void report_k8s(struct status_ctx *ctx, Weft__Local__Status *report)
 	report_warn(ctx, report, FAULT_K8S_NO_AGENT, warn_of_nodes(ctx));
 	report_warn(ctx, report, FAULT_K8S_NODES, node_gc_warning(ctx->leader));
 	report_warn(ctx, report, FAULT_K8S_NODES, warn_of_length(ctx));
+	report_warn(ctx, report, FAULT_SETTING, warn_of_annotations(ctx));
+	report_warn(ctx, report, FAULT_IPV6, warn_of_families(ctx));
 }

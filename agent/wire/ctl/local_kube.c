@@ -217,9 +217,7 @@ static enum finding_result decode_result(enum finding_result result)
 
 static bool decode_node(const Weft__Local__KubeNode *from, struct k8s_node *ret, struct err *err)
 {
-	*ret = (struct k8s_node){ .advertised = from->advertised,
-				  .bad_advertise = from->bad_advertise,
-				  .gone = from->gone };
+	*ret = (struct k8s_node){ .advertised = from->advertised, .gone = from->gone };
 	if (!protobuf_decode_name(from->name, "KubeNode.name", ret->name, err))
 		return false;
 	if (strlen(from->uid) > NODE_REF_MAX)
@@ -267,6 +265,7 @@ bool local_kube_decode_update(const Weft__Local__Kube *from, struct arena *arena
 			return false;
 	ret->services = decode_services(arena_strdup(arena, from->services));
 	ret->lacks_network = from->lacks_network;
+	ret->is_misconfigured = from->is_misconfigured;
 	ret->ranges_unknown = from->ranges_unknown;
 	(void)text_parse_prefix(from->ledger_range, &ret->ledger_range.ip, &ret->ledger_range.len,
 				NULL);
@@ -274,7 +273,9 @@ bool local_kube_decode_update(const Weft__Local__Kube *from, struct arena *arena
 	if (!text_parse_ip(from->host_ip, ret->host_ip.b, &ret->host_ip.len))
 		ret->host_ip = (struct ip){ 0 };
 	decode_lists(from, arena, ret);
-	return protobuf_decode_text(from->trouble, "Kube.trouble", ret->trouble, TEXT_LEN_MAX, err);
+	return protobuf_decode_text(from->ignored_annotation, "Kube.ignored_annotation",
+				    ret->ignored_annotation, NAME_LEN_MAX, err) &&
+	       protobuf_decode_text(from->trouble, "Kube.trouble", ret->trouble, TEXT_LEN_MAX, err);
 }
 
 /* ---- API calls for the ledger in Kubernetes */

@@ -13,6 +13,7 @@
 #include <errno.h>
 #include <sodium.h>
 #include <stdio.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "base/crc32c.h"
@@ -23,15 +24,17 @@
 #include "wire/util/json.h"
 
 /* The Node condition that says whether pods have a network, and the reasons that Weft sets. */
-#define NETWORK_TYPE    "NetworkUnavailable"
-#define NETWORK_REASON  "WeftIsUp"
-#define DOWN_REASON     "WeftIsDown"
+#define NETWORK_TYPE   "NetworkUnavailable"
+#define NETWORK_REASON "WeftIsUp"
+#define DOWN_REASON    "WeftIsDown"
 /* What a kubelet puts into the condition Ready while its runtime has no CNI configuration. */
 #define NO_NETWORK_REASON "NetworkPluginNotReady"
 
-#define HEAD_ANNOTATION "weft/head"
-#define LEADERS         "weft/leaders"
-#define AUDIENCE        "weft"
+#define OUR_PREFIX        "weft/"
+#define ADVERTISE         "weft/advertise"
+#define HEAD_ANNOTATION   "weft/head"
+#define LEADERS           "weft/leaders"
+#define AUDIENCE          "weft"
 
 enum { BASE64 = sodium_base64_VARIANT_ORIGINAL };
 
@@ -208,14 +211,29 @@ static bool cannot_run_weft(struct bytes labels)
 	       bytes_are(json_cut_field(labels, "eks.amazonaws.com/compute-type"), "\"fargate\"");
 }
 
+/* Names the first annotation with Weft's prefix that Weft does not know. */
+static void find_unknown(struct bytes annotations, struct k8s_host *ret)
+{
+	struct bytes key, value;
+	struct json_cut cut;
+
+	if (!json_cut_begin(&cut, annotations, '{'))
+		return;
+	while (!*ret->ignored && json_cut_member(&cut, &key, &value))
+		if (begins(key, OUR_PREFIX) && !bytes_are(key, LEADERS) &&
+		    !bytes_are(key, ADVERTISE))
+			text_copy_printable(ret->ignored, (const char *)key.data,
+					    MIN(key.len, KUBE_ANNOTATION_MAX));
+}
+
 static void decode_node(const struct k8s_parts *parts, struct k8s_item *ret)
 {
 	struct bytes metadata = parts->metadata;
 	struct bytes labels = json_cut_field(metadata, "labels");
-	struct bytes leaders = json_cut_field(json_cut_field(metadata, "annotations"), LEADERS);
+	struct bytes annotations = json_cut_field(metadata, "annotations");
+	struct bytes leaders = json_cut_field(annotations, LEADERS);
 	struct json_field fields[] = { { .name = "addresses" }, { .name = "conditions" } };
-	cJSON *advertise =
-		parse(json_cut_field(json_cut_field(metadata, "annotations"), "weft/advertise"));
+	cJSON *advertise = parse(json_cut_field(annotations, ADVERTISE));
 
 	ret->labels = labels;
 	ret->leaders_crc = leaders.len > 2 ? crc32c(0, leaders.data + 1, leaders.len - 2) : 0;
@@ -226,8 +244,10 @@ static void decode_node(const struct k8s_parts *parts, struct k8s_item *ret)
 	else
 		(void)text_parse_ip4(string_of(advertise), &ret->address, NULL);
 	ret->advertised = ret->address != 0;
-	ret->bad_advertise = *string_of(advertise) && !ret->advertised;
+	if (*string_of(advertise) && !ret->advertised)
+		strcpy(ret->host.ignored, ADVERTISE);
 	cJSON_Delete(advertise);
+	find_unknown(annotations, &ret->host);
 	if (find_host_ip(fields[0].value, "\"InternalIP\"", &ret->host))
 		find_addresses(fields[0].value, "\"InternalIP\"", ret);
 	else if (find_host_ip(fields[0].value, "\"ExternalIP\"", &ret->host))
@@ -766,20 +786,41 @@ static void put_containers(struct writer *w, struct bytes spec, const char *key)
 	put_text(w, "]");
 }
 
+/* Of a pod's annotations with Weft's prefix, the agent gets a few names, so that it can report
+ * those that have no effect. Their values reach it through the runtime. */
+static void put_annotations(struct writer *w, struct bytes annotations, bool brief)
+{
+	enum { OURS_MAX = 3 };
+	struct bytes ours[OURS_MAX], key, value;
+	struct json_cut cut;
+	size_t n = 0;
+
+	if (!json_cut_begin(&cut, annotations, '{'))
+		return;
+	while (!brief && n < OURS_MAX && json_cut_member(&cut, &key, &value))
+		if (begins(key, OUR_PREFIX) && key.len <= KUBE_ANNOTATION_MAX)
+			ours[n++] = key;
+	if (n == 0 && json_cut_field(annotations, MIRROR).len == 0)
+		return;
+	put_key(w, "annotations", "{");
+	put_field(w, annotations, MIRROR, 2 + KUBE_UID_MAX);
+	for (size_t i = 0; i < n; i++) {
+		put_next(w, bytes_of("\""));
+		writer_put(w, ours[i].data, ours[i].len);
+		put_text(w, "\":0");
+	}
+	put_text(w, "}");
+}
+
 static void put_metadata(struct writer *w, enum k8s_resource resource, struct bytes metadata,
 			 bool brief)
 {
-	struct bytes annotations = json_cut_field(metadata, "annotations");
-
 	put_key(w, "metadata", "{");
 	put_field(w, metadata, "name", WORD_BYTES);
 	put_field(w, metadata, "namespace", 2 + NAMESPACE_LEN_MAX);
 	put_field(w, metadata, "uid", 2 + KUBE_UID_MAX);
-	if (resource == KUBE_PODS && json_cut_field(annotations, MIRROR).len > 0) {
-		put_key(w, "annotations", "{");
-		put_field(w, annotations, MIRROR, 2 + KUBE_UID_MAX);
-		put_text(w, "}");
-	}
+	if (resource == KUBE_PODS)
+		put_annotations(w, json_cut_field(metadata, "annotations"), brief);
 	if (resource != KUBE_POLICIES && !brief)
 		put_field(w, metadata, "labels", SIZE_MAX);
 	put_text(w, "}");

@@ -37,6 +37,7 @@ enum {
 	 * many bytes for each JSON object in it, and KUBE_MEMBER_WEIGHT for each member. */
 	KUBE_OBJECT_WEIGHT = 80,
 	KUBE_MEMBER_WEIGHT = 40,
+	KUBE_ANNOTATION_MAX = 68, /* "weft/", and a name of up to 63 characters */
 	KUBE_RANGE_SIZE = 19,
 	KUBE_SERVICES_SIZE = 72,
 };
@@ -72,6 +73,8 @@ struct k8s_item {
 		uint8_t ip[16], ip_len;
 		char pod_cidr[KUBE_RANGE_SIZE]; /* the Node's IPv4 pod CIDR, or "" if it has none */
 		bool lacks_network;             /* its runtime has found no CNI configuration */
+		/* An annotation of Weft's that is unknown or has an unusable value, or "". */
+		char ignored[KUBE_ANNOTATION_MAX + 1];
 	} host;
 	/* The Node's first IPv4 InternalIP, or failing that its ExternalIP, or 0 if it has
 	 * neither. */
@@ -84,10 +87,9 @@ struct k8s_item {
 	/* A checksum of the weft/leaders annotation, which lists the nodes that may lead, or 0 if
 	 * it is absent. weft-kube uses it to tell whether the annotation needs updating. */
 	uint32_t leaders_crc;
-	bool advertised;    /* the weft/advertise annotation has overridden `address` */
-	bool bad_advertise; /* that annotation is set, but yields no IPv4 address */
-	bool network_up;    /* the NetworkUnavailable condition is False */
-	bool network_ours;  /* Weft wrote the NetworkUnavailable condition */
+	bool advertised;   /* the weft/advertise annotation has overridden `address` */
+	bool network_up;   /* the NetworkUnavailable condition is False */
+	bool network_ours; /* Weft wrote the NetworkUnavailable condition */
 };
 
 /* One page of the API server's response to a request to list objects. */

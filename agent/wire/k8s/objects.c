@@ -360,6 +360,17 @@ static void read_status(const cJSON *status, struct object *ret)
 		ret->pod.ip = ip_last4(&parsed);
 }
 
+static void read_annotations(const cJSON *annotations, struct object *ret)
+{
+	if (!cJSON_IsObject(annotations))
+		return;
+	JSON_FOR_EACH (one, annotations)
+		if (strcmp(one->string, "weft/ip") == 0 || strcmp(one->string, "weft/mac") == 0)
+			ret->pod.chooses_address = true;
+		else if (begins_with(one->string, "weft/"))
+			ret->pod.has_unknown_annotation = true;
+}
+
 /* Decodes a Pod's address, uid, labels and named ports. The uid must match the one that the
  * container runtime passes to the CNI plugin. A static pod, which the kubelet runs from a local
  * file, appears in the API as a "mirror pod" with a different metadata.uid, so we take its real uid
@@ -378,6 +389,7 @@ static void read_pod(const struct field *root, const struct field *metadata, str
 
 	ret->pod.uid = "";
 	read_status(json_member(root->json, "status"), ret);
+	read_annotations(annotations.json, ret);
 	ret->pod.has_volumes = json_member(spec.json, "volumes");
 	if (mirror.json || uid.json)
 		(void)field_text(mirror.json ? &mirror : &uid, SYNTAX_UID, &ret->pod.uid);

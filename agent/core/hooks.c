@@ -32,6 +32,7 @@ static void on_complete_record(const struct core *core, struct member_body *body
 	body->n_faults = core->route.faults.n_announced;
 	body->faults = core->route.faults.announced;
 	body->relays = relay_own_entries(&core->route);
+	nodes_complete_record(&core->access, body);
 }
 
 static void on_send_ledger(struct core *core, struct conn *conn)

@@ -350,7 +350,11 @@ enum fault_level {
 	  "Weft's files are in {detail}. For Debian's containerd, set bin_dir = \"/opt/cni/bin\" " \
 	  "in /etc/containerd/config.toml, and restart it. On k3s, turn flannel off as in " \
 	  "docs/install/k3s.md. For other directories, set the Helm values cni.confDir and " \
-	  "cni.binDir")
+	  "cni.binDir") \
+	X(FAULT_NODE_ADDRESS, "node-address", IS_WARNING, \
+	  "some Nodes cannot reach each other at their own addresses", \
+	  "pods reach pods, but kubectl logs, metrics and hostNetwork pods may fail", \
+	  "give each home a different subnet in its router, and reboot its Nodes")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

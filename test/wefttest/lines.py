@@ -44,6 +44,7 @@ class Home:
     ipv4: bool = True
     ipv6: bool = False  # behind a firewall that lets in only answers
     machines: int = 1
+    subnet: int = 1  # its LAN is 192.168.SUBNET.0/24
 
 
 @dataclasses.dataclass(frozen=True)
@@ -97,7 +98,7 @@ class Site:
     def gateway(self):
         if not self.has_nat:
             return self.own(1)
-        return "192.168.1.1" if self.is_home else "172.31.0.1"
+        return f"192.168.{self.kind.subnet}.1" if self.is_home else "172.31.0.1"
 
     def address_of(self, node):
         if not self.has_nat:
@@ -194,6 +195,23 @@ class Site:
             elif not self.is_home:
                 node.ip("addr flush dev eth0 scope global")
             self.configure(node)
+
+    def change_subnet(self, subnet):
+        """Of a home whose machines are switched off."""
+        self.router.ip(f"addr del {self.gateway}/24 dev lan")
+        self.kind = dataclasses.replace(self.kind, subnet=subnet)
+        self.router.ip(f"addr add {self.gateway}/24 dev lan")
+        self.router.run("conntrack", "-F")
+
+    def add_device(self, place, number):
+        """Plugs in a namespace that is no node, such as a NAS or a laptop."""
+        place.address = f"{self.gateway.rpartition('.')[0]}.{number}"
+        self.router.ip(f"link add {place.name} up master lan type veth peer name eth0 "
+                       f"netns {place.name}")
+        place.ip(f"""addr add {place.address}/24 dev eth0
+                     link set eth0 up
+                     route add default via {self.gateway}""")
+        return place
 
     # ---- measuring
 

@@ -31,22 +31,27 @@ void access_done(struct access_ctx *ctx)
 	arena_done(&ctx->arena);
 	free(ctx->report);
 	free(ctx->gateways);
+	free(ctx->nodes.routes);
 }
 
 void access_reported(struct access_ctx *ctx, const struct access_report *report)
 {
 	free(ctx->report);
 	ctx->report = xmemdup(report, sizeof(*report));
+	ctx->nodes.review_at = ctx->out->now;
 }
 
 /* We wait for the ledger, because it says what to configure. Even if it lists no clients, routes or
  * multicast networks, we run once (`is_idle` starts as false) to remove any that the previous agent
  * process left in the kernel. */
+static bool may_work(const struct access_ctx *ctx)
+{
+	return ctx->route->forwarding.peers_known && !ctx->settings->gossip_only;
+}
+
 static bool has_work(const struct access_ctx *ctx)
 {
-	if (!ctx->route->forwarding.peers_known || ctx->settings->gossip_only)
-		return false;
-	return ctx->view->config.n_access > 0 || !ctx->is_idle;
+	return may_work(ctx) && (ctx->view->config.n_access > 0 || !ctx->is_idle);
 }
 
 static uint64_t local_version_of(const struct access_ctx *ctx)
@@ -63,6 +68,8 @@ static void build_want(struct access_ctx *ctx, bool is_complete)
 		.range = ctx->settings->range,
 		.prefix6 = ctx->ipam->ipv6.prefix,
 		.overlay_ip = blocks_overlay_ip(&ctx->ipam->blocks),
+		.nodes = ctx->nodes.want,
+		.agent_port = ctx->settings->port,
 	};
 	clients_want(ctx);
 	routes_want(ctx);
@@ -86,21 +93,23 @@ static struct instant remote_change_due(const struct access_ctx *ctx)
 void access_run(struct access_ctx *ctx)
 {
 	const struct pods *pods = &ctx->ipam->pods;
-	bool is_complete;
+	const struct want_nodes *nodes = &ctx->nodes.want;
+	bool has_new_nodes = may_work(ctx) && nodes_run(ctx), is_complete;
 
-	if (!has_work(ctx))
+	if (!has_work(ctx) && !has_new_nodes)
 		return;
 	if (ctx->view->config.n_access > 0)
 		(void)slices_demand(ctx->policy, 0);
-	is_complete = ctx->want.is_complete || names_are_relearnt(ctx->policy);
+	is_complete = ctx->want.is_complete ||
+		      (names_are_relearnt(ctx->policy) && !nodes->is_partial);
 	clients_run(ctx);
 	multicast_run(ctx);
-	if (routes_run(ctx) || ctx->local_version != local_version_of(ctx) ||
+	if (routes_run(ctx) || has_new_nodes || ctx->local_version != local_version_of(ctx) ||
 	    is_complete != ctx->want.is_complete ||
 	    instant_reached(ctx->out->now, remote_change_due(ctx)))
 		build_want(ctx, is_complete);
 	ctx->is_idle = ctx->view->config.n_access == 0 && !ctx->has_new_groups &&
-		       !pods_have_clients(pods);
+		       !pods_have_clients(pods) && nodes->n == 0 && !nodes->is_partial;
 }
 
 struct instant access_deadline(const struct access_ctx *ctx)

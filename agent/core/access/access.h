@@ -3,11 +3,12 @@
 /*
  * Three features that go beyond unicast between pods: WireGuard clients, routes to external
  * networks, and multicast (docs/internals/access.md). An operator enables each with an entry in the
- * ledger, which lists the scopes that may use it. Without entries, this folder does nothing.
+ * ledger, which lists the scopes that may use it. Only the routes to Kubernetes Nodes need no entry.
  *
  *   clients.c    a WireGuard client is a pod that the agent attaches by itself
  *   routes.c     chooses the gateway of each route, and lists the pods that may use it
  *   hosts.c      the routes that lead to a host itself
+ *   nodes.c      the routes to the addresses of Kubernetes Nodes, where NAT is in between
  *   multicast.c  follows which pods have joined which groups
  *   scope.c      says whether a pod is in a network or a namespace
  *
@@ -15,6 +16,23 @@
  * access.c rebuilds after any change and the daemon passes to io/access.
  */
 #include "core/policy/policy.h"
+
+/* Why a Node's own address gets no route. Nodes exchange the numbers. */
+enum node_obstacle {
+	NODE_IS_TWIN,    /* another node has the same address */
+	NODE_IN_ROUTE,   /* the address belongs to a route through other gateways */
+	NODE_IN_OWN_LAN, /* it lies in a network that the sender reaches without Weft */
+};
+
+struct node_routes {
+	struct want_gateway *routes; /* a heap array, which `want` borrows */
+	struct want_nodes want;
+	struct instant review_at;
+	/* Our part of the member record, as last announced. */
+	struct ip own_ip;
+	size_t unreached_len;
+	uint8_t unreached[UNREACHED_MAX * UNREACHED_LEN];
+};
 
 struct access_ctx {
 	struct node_ctx *node;
@@ -48,6 +66,7 @@ struct access_ctx {
 	/* The gateway node chosen for each route, in the order in which the ledger lists the
 	 * routes. The array is freed with this struct. */
 	struct want_gateway *gateways;
+	struct node_routes nodes;
 	struct instant announce_at; /* the earliest time to announce changed multicast groups */
 	bool has_new_groups;
 };
@@ -92,6 +111,20 @@ const struct access_entry *routes_of_flow(const struct access_ctx *ctx, const st
 const struct access_entry *hosts_entry(const struct access_ctx *ctx, const struct uid *node);
 /* If the flow leads from a pod to a host that refuses it, returns that host. */
 const struct peer_row *hosts_closed_to(struct access_ctx *ctx, const struct flow *flow);
+
+/* ---- nodes.c: routes to the addresses of Kubernetes Nodes */
+
+void nodes_complete_record(const struct access_ctx *ctx, struct member_body *body);
+
+/* One Node that another does not reach at its own address. */
+struct unreached_node {
+	const struct member *from, *to;
+	uint32_t address;
+	enum node_obstacle obstacle;
+};
+
+/* Lists what all nodes have announced, up to `max` pairs. Returns how many there are in all. */
+size_t nodes_list_unreached(struct access_ctx *ctx, struct unreached_node *ret, size_t max);
 
 /* ---- multicast.c: group membership */
 

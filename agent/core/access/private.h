@@ -44,6 +44,9 @@ void clients_want(struct access_ctx *ctx);
 bool routes_run(struct access_ctx *ctx);
 void routes_want(struct access_ctx *ctx);
 
+/* Reviews the routes to Nodes from time to time. Returns true if they have changed. */
+bool nodes_run(struct access_ctx *ctx);
+
 void hosts_want(struct access_ctx *ctx);
 
 void multicast_run(struct access_ctx *ctx);

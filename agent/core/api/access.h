@@ -13,6 +13,7 @@ enum {
 	ACCESS_ENTRIES_MAX = 128,
 	ACCESS_NAME_MAX = 63,
 	ACCESS_GATEWAYS_MAX = 4,
+	NODE_ROUTES_MAX = 256,
 	POD_GROUPS_MAX = 32,
 	/* 1280 bytes, the minimum for IPv6. We cannot know the MTU of the networks that a laptop
 	 * will visit, so we use the smallest value possible. */
@@ -24,6 +25,9 @@ enum {
  * lets the packet through the firewall. The marks are removed afterwards, and avoid the bits that
  * kube-proxy, portmap, Calico, Cilium and Tailscale use. */
 enum { MARK_TO_GATEWAY = 0x57, MARK_AT_GATEWAY = 0x58 };
+/* The mark of a packet for a Kubernetes Node's own address. It takes only the lowest byte, because
+ * kube-proxy's bit must survive. */
+enum { MARK_TO_NODE = 0x59, MARK_TO_NODE_BITS = 0xff };
 
 /* ---- the entries that the ledger stores */
 
@@ -114,6 +118,15 @@ struct want_gateway {
 	uint32_t ip; /* with GATEWAY_ELSEWHERE: the gateway's overlay address */
 };
 
+/* The Kubernetes Nodes whose own addresses we reach through the tunnel. Each is the gateway to its
+ * address, or has GATEWAY_NONE if this host uses that address in another way. */
+struct want_nodes {
+	size_t n;
+	const struct want_gateway *items; /* sorted by address */
+	/* The agent has just started and may not know all Nodes, so nothing must be removed. */
+	bool is_partial;
+};
+
 struct want_access_route {
 	struct want_gateway gateway;
 	/* The pods that may use this route. A gateway checks the source of every packet that it
@@ -163,6 +176,8 @@ struct want_access {
 	struct address_list client_addresses;
 	const struct want_access_route *routes;
 	const struct want_multicast *multicasts;
+	struct want_nodes nodes;
+	uint16_t agent_port;
 	/* A manager has opened this host, and `visitors` are the pods of all nodes that may
 	 * connect to it. */
 	bool is_host_open;
@@ -178,10 +193,13 @@ struct client_handshake {
 
 struct access_report {
 	/* The error message for each feature, indexed by enum access_kind; empty if the feature
-	 * works. An open host counts as a route. */
+	 * works. An open host and a Node count as routes. */
 	char error[ACCESS_MULTICAST + 1][TEXT_LEN_MAX + 1];
 	size_t n_handshakes; /* there is one entry for each client of this node */
 	struct client_handshake handshakes[ACCESS_ENTRIES_MAX];
+	/* The addresses of want_nodes that lie in one of this host's own networks. */
+	size_t n_shadowed;
+	uint32_t shadowed[NODE_ROUTES_MAX];
 };
 
 /* Says that a pod has joined or left a multicast group, as read from its IGMP report. `pod` and

@@ -350,6 +350,7 @@ struct forward {
 	struct want_relays relays;
 	size_t n_gateways;
 	const struct want_gateway *gateways; /* valid until the next ACTION_FORWARD */
+	struct want_nodes nodes;             /* likewise */
 	size_t n_changes; /* the number of nexthop changes since the last ACTION_FORWARD */
 	const struct nexthop_change *changes;
 	bool too_many; /* there were too many changes to list, so any nexthop may have changed */

@@ -206,6 +206,9 @@ struct facts {
 	char kernel_version[65]; /* as printed by `uname -r` */
 };
 
+/* The number and size of the entries in member_body.unreached. */
+enum { UNREACHED_MAX = 8, UNREACHED_LEN = 5 };
+
 /* The content of a member record: what a node announces about itself. Its name and signing key are
  * in its ledger row instead, and its tunnel MAC address comes from uid_mac(). */
 struct member_body {
@@ -241,6 +244,9 @@ struct member_body {
 	/* The relays that the node uses, to be parsed with relay_entry_read(). The bytes are
 	 * borrowed. */
 	struct bytes relays;
+	/* A Kubernetes Node's own address, if that is private and differs from `vtep_ip`. */
+	struct ip node_ip;
+	struct bytes unreached; /* the Nodes that it does not reach at their addresses; borrowed */
 	struct member_wg wg;
 	struct facts facts;
 	size_t n_faults;

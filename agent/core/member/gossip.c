@@ -29,7 +29,7 @@ void gossip_body(const struct member_ctx *ctx, const struct member *member, stru
 	gossip_whole_body(ctx, member, &arena, ret);
 	ret->n_faults = 0;
 	ret->faults = NULL;
-	ret->relays = (struct bytes){ 0 };
+	ret->relays = ret->unreached = (struct bytes){ 0 };
 }
 
 uint64_t gossip_epoch(const struct member_ctx *ctx, const struct member *member)

@@ -70,6 +70,7 @@ struct k8s {
 	char ignored_annotation[NAME_LEN_MAX + 1];
 	bool is_misconfigured;
 	struct service_ranges services;
+	struct ip host_ip; /* the last address that this Node has had, if any */
 
 	bool has_store; /* weft-kube can reach a ledger in the API server */
 	bool head_read;

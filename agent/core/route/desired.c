@@ -402,6 +402,7 @@ void route_emit(struct route_ctx *ctx)
 	forward->serial = ++forwarding->serial;
 	forward->n_gateways = forwarding->n_gateways;
 	forward->gateways = forwarding->gateways;
+	forward->nodes = forwarding->nodes;
 	want_tunnel(ctx, forward);
 	want_wireguard(ctx, forward);
 	want_unreachable(ctx, forward);

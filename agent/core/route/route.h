@@ -134,6 +134,7 @@ struct forwarding {
 	bool overlay_ip_lost;
 	size_t n_gateways;
 	const struct want_gateway *gateways; /* the gateways to LANs; owned by core/access */
+	struct want_nodes nodes;             /* likewise */
 	/* The peer list is complete, so io/ may remove kernel entries that are not in it. */
 	bool peers_known;
 	/* The last pod list that we passed to io/ included a pod that must be cut off from the

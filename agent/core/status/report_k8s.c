@@ -113,6 +113,56 @@ static const char *warn_of_families(struct status_ctx *ctx)
 			services->v4.ip.len ? "v4,v6" : "v6");
 }
 
+/* Says why the pair fails, and what helps. We ask a home to change rather than a cloud. */
+static const char *explain_unreached(struct status_ctx *ctx, const struct unreached_node *pair)
+{
+	const char *from = node_name_of(ctx->node, &pair->from->uid);
+	const char *to = node_name_of(ctx->node, &pair->to->uid);
+	const char *address = report_text_ip4(ctx, pair->address);
+	const char *cure = out_text(ctx->out,
+				    "give the home of %s another subnet in its router, such as "
+				    "192.168.%u.0/24, and reboot its Nodes",
+				    pair->to->behind_nat ? to : from,
+				    10 + pair->to->uid.b[0] % 160U);
+
+	switch (pair->obstacle) {
+	case NODE_IS_TWIN:
+		return out_text(ctx->out, "%s shares its address %s with another node: %s", to,
+				address, cure);
+	case NODE_IN_ROUTE:
+		return out_text(ctx->out,
+				"The address of %s, %s, belongs to a route of 'weftctl route "
+				"list'. If %s is on that LAN, add it to the route's gateways; "
+				"otherwise %s",
+				to, address, to, cure);
+	case NODE_IN_OWN_LAN:
+		break;
+	}
+	return out_text(ctx->out, "The address of %s, %s, lies in a network of %s: %s", to, address,
+			from, cure);
+}
+
+static const char *warn_of_unreached(struct status_ctx *ctx)
+{
+	enum { NAMED_MAX = 12 };
+	struct unreached_node pairs[NAMED_MAX];
+	size_t n = nodes_list_unreached(ctx->access, pairs, NAMED_MAX);
+	const char *names = "";
+
+	if (n == 0)
+		return NULL;
+	for (size_t i = 0; i < n && i < NAMED_MAX; i++)
+		names = out_text(ctx->out, "%s%s%s to %s", names, i ? ", " : "",
+				 node_name_of(ctx->node, &pairs[i].from->uid),
+				 node_name_of(ctx->node, &pairs[i].to->uid));
+	if (n > NAMED_MAX)
+		names = out_text(ctx->out, "%s and %zu more", names, n - NAMED_MAX);
+	return out_text(ctx->out,
+			"connections to a Node's own address fail from %s. That affects "
+			"kubectl logs, metrics and hostNetwork pods. %s",
+			names, explain_unreached(ctx, &pairs[0]));
+}
+
 static const char *warn_of_etcd(struct status_ctx *ctx)
 {
 	if (!ctx->settings->etcd)
@@ -135,6 +185,7 @@ void report_k8s(struct status_ctx *ctx, Weft__Local__Status *report)
 	report_warn(ctx, report, FAULT_K8S_NO_AGENT, warn_of_nodes(ctx));
 	report_warn(ctx, report, FAULT_K8S_NODES, node_gc_warning(ctx->leader));
 	report_warn(ctx, report, FAULT_K8S_NODES, warn_of_length(ctx));
+	report_warn(ctx, report, FAULT_NODE_ADDRESS, warn_of_unreached(ctx));
 	report_warn(ctx, report, FAULT_SETTING, warn_of_annotations(ctx));
 	report_warn(ctx, report, FAULT_IPV6, warn_of_families(ctx));
 }

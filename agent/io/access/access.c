@@ -25,6 +25,7 @@ struct access_io *access_io_new(struct netlink *route, struct netlink *filter)
 		.hub_wiring = { NFPROTO_NETDEV, "weft-clients" },
 		.hub_rules = { NFPROTO_INET, "weft-clients" },
 		.gateway_rules = { NFPROTO_INET, "weft-routes" },
+		.nodes_rules = { NFPROTO_INET, "weft-nodes" },
 		.copier_wiring = { NFPROTO_NETDEV, "weft-multicast" },
 		.copier_rules = { NFPROTO_INET, "weft-multicast" },
 	};
@@ -52,7 +53,9 @@ static bool read_links(struct access_pass *pass)
 void access_io_pass(struct access_io *io, const struct want_access *want, uint32_t table_flags,
 		    struct access_report *ret)
 {
-	const size_t n_wanted[] = { want->n_clients, want->n_routes + want->is_host_open,
+	const size_t n_wanted[] = { want->n_clients,
+				    want->n_routes + want->is_host_open + want->nodes.n +
+					    want->nodes.is_partial,
 				    want->n_multicasts };
 	SCOPED_ARENA(arena);
 	struct access_pass pass = { io, want, .arena = &arena };
@@ -63,12 +66,14 @@ void access_io_pass(struct access_io *io, const struct want_access *want, uint32
 		if (n_wanted[kind] == 0 && !io->is_active[kind])
 			continue;
 		pass.err = (struct err){ 0 };
-		if (kind == ACCESS_ROUTE)
+		if (kind == ACCESS_ROUTE) {
 			gateway_pass(&pass);
-		else if (kind == ACCESS_CLIENT && read_links(&pass))
+			nodes_pass(&pass, ret);
+		} else if (kind == ACCESS_CLIENT && read_links(&pass)) {
 			hub_pass(&pass, ret);
-		else if (kind == ACCESS_MULTICAST && read_links(&pass))
+		} else if (kind == ACCESS_MULTICAST && read_links(&pass)) {
 			copier_pass(&pass);
+		}
 		io->is_active[kind] = n_wanted[kind] > 0 || pass.err.code;
 		if (pass.err.code)
 			snprintf(ret->error[kind], sizeof(ret->error[kind]), "%.*s", TEXT_LEN_MAX,
@@ -83,7 +88,7 @@ void access_io_follow_paths(struct access_io *io, const struct want_access *want
 {
 	SCOPED_ARENA(arena);
 
-	if (want->n_routes > 0)
+	if (want->n_routes > 0 || want->nodes.n > 0)
 		gateway_follow_paths(&(struct access_pass){ io, want, .arena = &arena });
 }
 

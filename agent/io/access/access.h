@@ -11,6 +11,7 @@
  *
  *   hub.c      the clients' WireGuard device, and its wiring to their veths
  *   gateway.c  marks the packets of routes, and sends them to the gateway
+ *   nodes.c    marks the packets for Kubernetes Nodes, which gateway.c routes too
  *   copier.c   copies multicast packets to pods and to other nodes
  *   table.c    writes a small nftables table as a whole
  */

@@ -24,6 +24,7 @@ enum {
 	PRIORITY_OF_REST = 67850, /* the fallback ip rule comes after the main table */
 	METRIC_VIA = 1,
 	METRIC_REFUSAL = 2,
+	METRIC_NODE = 3,
 };
 
 static bool is_served(const struct want_access *want, const struct want_access_route *route)
@@ -79,7 +80,7 @@ static const struct rtnl_route *find_route(const struct route_list *list, struct
  * pod traffic reaches that node without encapsulation, which works only for destinations in the pod
  * range. In that case we use the VXLAN tunnel instead. */
 static void add_way_to(struct access_pass *pass, const struct want_gateway *gateway,
-		       struct route_list *to)
+		       uint32_t metric, struct route_list *to)
 {
 	struct ip address = access_pod_address(pass->want, gateway->ip, gateway->prefix.ip.len);
 	struct netlink *nl = pass->io->route;
@@ -94,8 +95,22 @@ static void add_way_to(struct access_pass *pass, const struct want_gateway *gate
 		(void)rtnl_find_link(nl, WEFT_TUNNEL_NAME, &route.oif, NULL);
 	route.dst = gateway->prefix;
 	route.src = (struct ip){ 0 };
-	route.metric = METRIC_VIA;
+	route.metric = metric;
 	add_route(to, route);
+}
+
+static void add_nodes(struct access_pass *pass, const struct route_list *have,
+		      struct route_list *to)
+{
+	const struct want_nodes *nodes = &pass->want->nodes;
+
+	for (size_t i = 0; i < nodes->n; i++)
+		if (!nodes_is_shadowed(pass, &nodes->items[i]))
+			add_way_to(pass, &nodes->items[i], METRIC_NODE, to);
+	for (size_t i = 0; nodes->is_partial && i < have->n; i++)
+		if (have->items[i].metric == METRIC_NODE &&
+		    !find_route(to, have->items[i].dst, METRIC_NODE))
+			add_route(to, have->items[i]);
 }
 
 static struct route_list list_wanted(struct access_pass *pass, const struct route_list *have)
@@ -112,10 +127,11 @@ static struct route_list list_wanted(struct access_pass *pass, const struct rout
 		add_route(&wanted,
 			  (struct rtnl_route){ gateway->prefix, METRIC_REFUSAL, RTN_UNREACHABLE });
 		if (gateway->state == GATEWAY_ELSEWHERE)
-			add_way_to(pass, gateway, &wanted);
+			add_way_to(pass, gateway, METRIC_VIA, &wanted);
 		else if (gateway->state == GATEWAY_UNDECIDED && old)
 			add_route(&wanted, *old);
 	}
+	add_nodes(pass, have, &wanted);
 	return wanted;
 }
 
@@ -127,8 +143,8 @@ static bool has_family(const struct route_list *list, uint8_t len)
 	return false;
 }
 
-/* Adds or removes our two ip rules. The first sends marked packets to our routing table. The second
- * lets any lookup from a pod address fall back to that table. Replies from the outside network are
+/* Adds or removes our ip rules. Two send marked packets to our routing table. The third lets any
+ * lookup from a pod address fall back to that table. Replies from the outside network are
  * not marked, so on a host without a default route, reverse path filtering would otherwise find no
  * route to their source and drop them. */
 static void put_ip_rules(struct netlink_batch *batch, const struct want_access *want, uint8_t len,
@@ -136,12 +152,17 @@ static void put_ip_rules(struct netlink_batch *batch, const struct want_access *
 {
 	uint16_t type = is_wanted ? RTM_NEWRULE : RTM_DELRULE;
 	struct ip_prefix any = { .ip.len = len };
+	struct nlmsghdr *to_nodes;
 
 	mnl_attr_put_u32(rtnl_put_rule(batch, type, any, ROUTING_TABLE, PRIORITY_OF_MARK),
 			 FRA_FWMARK, MARK_TO_GATEWAY);
 	netlink_batch_tolerate(batch, is_wanted ? EEXIST : ENOENT);
 	if (len != 4)
 		return;
+	to_nodes = rtnl_put_rule(batch, type, any, ROUTING_TABLE, PRIORITY_OF_MARK);
+	mnl_attr_put_u32(to_nodes, FRA_FWMARK, MARK_TO_NODE);
+	mnl_attr_put_u32(to_nodes, FRA_FWMASK, MARK_TO_NODE_BITS);
+	netlink_batch_tolerate(batch, is_wanted ? EEXIST : ENOENT);
 	rtnl_put_rule(batch, type, is_wanted ? access_range(want, len) : any, ROUTING_TABLE,
 		      PRIORITY_OF_REST);
 	netlink_batch_tolerate(batch, is_wanted ? EEXIST : ENOENT);

@@ -38,7 +38,8 @@ struct access_io {
 	struct wg_socket wg;
 	uint32_t table_flags;
 	bool is_active[ACCESS_MULTICAST + 1]; /* the feature may have objects in the kernel */
-	struct access_table hub_wiring, hub_rules, gateway_rules, copier_wiring, copier_rules;
+	struct access_table hub_wiring, hub_rules, gateway_rules, nodes_rules, copier_wiring,
+		copier_rules;
 };
 
 /* The state of a pass for one feature. The pass continues after a failure, and keeps the first
@@ -54,6 +55,9 @@ struct access_pass {
 void hub_pass(struct access_pass *pass, struct access_report *report);
 void gateway_pass(struct access_pass *pass);
 void gateway_follow_paths(struct access_pass *pass);
+void nodes_pass(struct access_pass *pass, struct access_report *report);
+/* Whether this host has a route of its own to a Node's address, other than a default route. */
+bool nodes_is_shadowed(struct access_pass *pass, const struct want_gateway *node);
 void copier_pass(struct access_pass *pass);
 
 /* ---- access.c */
@@ -108,6 +112,7 @@ void table_remove(struct access_pass *pass, struct access_table *table);
 /* These fill the draft of a feature's table in the family inet. They do no I/O. */
 void hub_add_rules(struct table_draft *draft);
 void gateway_add_rules(struct table_draft *draft, const struct rtnl_addresses *own);
+void nodes_add_rules(struct table_draft *draft, struct address_list addresses);
 void copier_add_guards(struct table_draft *draft);
 
 /* Matches if the address in `field` is one that a node uses for itself in the pod range. */

@@ -385,9 +385,10 @@ void dataplane_reset(struct log *log, struct dataplane_reset *ret)
 	    netlink_open(&reset.filter, NETLINK_NETFILTER, &err) < 0) {
 		log_failure(&reset, "the kernel", &err);
 	} else {
-		remove_links_and_routes(&reset, &removed);
+		/* This goes first, because it finds its ip rules by their routes. */
 		if (access_io_reset(&reset.route, &reset.filter, &err) < 0)
 			log_failure(&reset, "clients, routes and multicast", &err);
+		remove_links_and_routes(&reset, &removed);
 		if (flows_table_remove(&reset.filter, &err) < 0)
 			log_failure(&reset, "the recording of flows", &err);
 		log_foreign_links(&reset);

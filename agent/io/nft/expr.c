@@ -47,7 +47,7 @@ static const struct {
 } uses[] = {
 	{ "ct", NFT_PART_CONNTRACK }, { "notrack", NFT_PART_CONNTRACK }, { "masq", NFT_PART_NAT },
 	{ "nat", NFT_PART_NAT },      { "nat", NFT_PART_ADDRESS_NAT },   { "fib", NFT_PART_FIB },
-	{ "log", NFT_PART_LOG },
+	{ "log", NFT_PART_LOG },      { "socket", NFT_PART_SOCKET },
 };
 
 static int check_expression(struct nftnl_expr *expr, void *arg)
@@ -428,14 +428,42 @@ void nft_match_meta_u32(struct nftnl_rule *rule, uint32_t key, uint32_t op, uint
 	nft_compare(rule, op, &value, sizeof(value));
 }
 
-void nft_set_mark(struct nftnl_rule *rule, uint32_t mark)
+void nft_match_wildcard_socket(struct nftnl_rule *rule)
 {
-	struct nftnl_expr *expr;
+	struct nftnl_expr *expr = nft_add_expr(rule, "socket");
 
-	nft_load_constant(rule, &mark, sizeof(mark));
-	expr = nft_add_expr(rule, "meta");
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_SOCKET_KEY, NFT_SOCKET_WILDCARD);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_SOCKET_DREG, NFT_REG_1);
+	nft_compare(rule, NFT_CMP_EQ, &(uint8_t){ 1 }, 1);
+}
+
+static void store_mark(struct nftnl_rule *rule)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "meta");
+
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_META_KEY, NFT_META_MARK);
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_META_SREG, NFT_REG_1);
+}
+
+void nft_set_mark(struct nftnl_rule *rule, uint32_t mark)
+{
+	nft_load_constant(rule, &mark, sizeof(mark));
+	store_mark(rule);
+}
+
+void nft_match_mark_bits(struct nftnl_rule *rule, uint32_t bits, uint32_t value)
+{
+	nft_load_meta(rule, NFT_META_MARK, NFT_REG_1);
+	nft_mask(rule, NFT_REG_1, &bits, sizeof(bits));
+	nft_compare(rule, NFT_CMP_EQ, &value, sizeof(value));
+}
+
+void nft_set_mark_bits(struct nftnl_rule *rule, uint32_t bits, uint32_t value)
+{
+	nft_load_meta(rule, NFT_META_MARK, NFT_REG_1);
+	nftnl_expr_set(nft_mask(rule, NFT_REG_1, &(uint32_t){ ~bits }, sizeof(bits)),
+		       NFTNL_EXPR_BITWISE_XOR, &value, sizeof(value));
+	store_mark(rule);
 }
 
 /* The kernel keeps a connection's 128 labels as a bitmap in its own byte order. */
@@ -496,9 +524,7 @@ void nft_match_marked(struct nftnl_rule *rule)
 {
 	uint32_t bit = 0x4000; /* kube-proxy's "masquerade this packet" mark, in all its modes */
 
-	nft_load_meta(rule, NFT_META_MARK, NFT_REG_1);
-	nft_mask(rule, NFT_REG_1, &bit, sizeof(bit));
-	nft_compare(rule, NFT_CMP_EQ, &bit, sizeof(bit));
+	nft_match_mark_bits(rule, bit, bit);
 }
 
 void nft_match_tcp_flags(struct nftnl_rule *rule, uint8_t mask, uint32_t op, uint8_t flags)

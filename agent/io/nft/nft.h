@@ -122,6 +122,7 @@ enum nft_part {
 	NFT_PART_FIB,
 	NFT_PART_LOG,     /* logging and rate limits */
 	NFT_PART_REWRITE, /* rewriting packet headers, which a user namespace may forbid */
+	NFT_PART_SOCKET,
 	NFT_PARTS
 };
 
@@ -212,8 +213,13 @@ void nft_load_ip(struct nftnl_rule *rule, uint32_t field, uint8_t len);
 /* Matches packets that are not IP fragments. `len` is the address length: 4 for IPv4 or 16 for
  * IPv6. The rule must already have matched that family, because this function does not check it. */
 void nft_match_unfragmented(struct nftnl_rule *rule, uint8_t len);
+/* Matches if the packet is for a local socket that is bound to all addresses. */
+void nft_match_wildcard_socket(struct nftnl_rule *rule);
 void nft_match_meta_u32(struct nftnl_rule *rule, uint32_t key, uint32_t op, uint32_t value);
 void nft_set_mark(struct nftnl_rule *rule, uint32_t mark);
+/* These compare and set only the given bits of the mark. */
+void nft_match_mark_bits(struct nftnl_rule *rule, uint32_t bits, uint32_t value);
+void nft_set_mark_bits(struct nftnl_rule *rule, uint32_t bits, uint32_t value);
 void nft_match_ct_label(struct nftnl_rule *rule, unsigned label);
 void nft_add_ct_label(struct nftnl_rule *rule, unsigned label); /* No rule can remove one. */
 /* Inverts the highest bit of TCP's sequence and acknowledgement numbers. */

@@ -39,6 +39,9 @@ static void put_sample(struct netlink_batch *batch, enum nft_part part)
 		nft_rewrite(rule, SPORT, false);
 	} else if (part == NFT_PART_LOG) {
 		nft_log(rule, "sample");
+	} else if (part == NFT_PART_SOCKET) {
+		chain.hook = NF_INET_PRE_ROUTING;
+		nft_match_wildcard_socket(rule);
 	} else {
 		chain.hook = NF_INET_PRE_ROUTING;
 		nft_match_reverse_path(rule, false);
@@ -72,6 +75,8 @@ static bool part_is_used(const struct ruleset_settings *settings, enum nft_part 
 {
 	if (part == NFT_PART_CT_LABEL)
 		return settings->is_tolerant;
+	if (part == NFT_PART_SOCKET)
+		return settings->config->k8s && settings->transports;
 	return part != NFT_PART_LOG || settings->filtering || settings->config->names;
 }
 
@@ -154,4 +159,9 @@ void features_describe(const bool lacks[NFT_PARTS], struct hint *ret)
 		hint_set(ret, "modprobe -a nft_log nfnetlink_log nft_limit",
 			 "the kernel lacks nft_log or nft_limit, so flows that a policy refuses "
 			 "are not logged, and one container can flood weft-dns");
+	else if (lacks[NFT_PART_SOCKET])
+		hint_set(
+			ret, "modprobe nft_socket",
+			"the kernel lacks nft_socket, so UDP to this Node's own address may get no "
+			"answer across NAT");
 }

@@ -40,6 +40,7 @@ enum {
 	NATIVE_ROUTING = 1 << 4,
 	ENCRYPTION = 1 << 5,
 	PLAIN_MACHINE = 1 << 6, /* this host is not a Kubernetes Node */
+	KUBERNETES = 1 << 7,
 	POLICY = 1 << 8,
 	HOST_PORTS = 1 << 9,
 	NAMES = 1 << 10,
@@ -66,7 +67,7 @@ bool ruleset_holds(const struct ruleset_settings *settings, unsigned when)
 	now |= settings->local_ip.len == 16 ? IPV6_UNDERLAY : 0;
 	now |= settings->nic != 0 ? NATIVE_ROUTING : 0;
 	now |= settings->transports ? ENCRYPTION : 0;
-	now |= !config->k8s ? PLAIN_MACHINE : 0;
+	now |= config->k8s ? KUBERNETES : PLAIN_MACHINE;
 	now |= settings->filtering ? POLICY : 0;
 	now |= settings->host_ports ? HOST_PORTS : 0;
 	now |= config->names ? NAMES : 0;
@@ -185,6 +186,7 @@ const char *const nft_counters[NFT_COUNTERS] = {
  *   raw (-300)     before conntrack and all DNAT rules: packets dropped or untracked up to here
  *                  create no conntrack entry, and still have their original addresses
  *   dstnat + 10    after kube-proxy: a Service on a node address takes precedence over a hostPort
+ *   dstnat + 20    after those two
  *   filter (0)     after all DNAT rules
  *   filter + 1000  after all other firewalls (firewalld has filter + 10)
  *   srcnat - 10    before kube-proxy
@@ -230,6 +232,8 @@ const struct ruleset_chain_kind nft_chains[] = {
 	{ "host_ports_output", "nat", NF_INET_LOCAL_OUT, NF_IP_PRI_NAT_DST + 10, HOST_PORTS | NAT },
 	{ "dns_prerouting", "nat", NF_INET_PRE_ROUTING, NF_IP_PRI_NAT_DST - 10, NAMES | NAT },
 	{ "mirror_prerouting", "nat", NF_INET_PRE_ROUTING, NF_IP_PRI_NAT_DST - 10, NAT },
+	{ "node_prerouting", "nat", NF_INET_PRE_ROUTING, NF_IP_PRI_NAT_DST + 20,
+	  KUBERNETES | ENCRYPTION | NAT },
 	{ "dns_output", "nat", NF_INET_LOCAL_OUT, NF_IP_PRI_NAT_DST - 10, NAMES | NAT },
 	{ "antispoof", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_FILTER, ALWAYS },
 	{ "output", "filter", NF_INET_LOCAL_OUT, NF_IP_PRI_RAW, ALWAYS },
@@ -309,6 +313,7 @@ enum keyword {
 	NO_REVERSE_PATH,
 	TO_CLUSTER_IP, /* the destination was a ClusterIP before kube-proxy translated it */
 	TO_DOOR,       /* the destination was a container's door (weft/containers.h) */
+	TO_WILDCARD_SOCKET,
 	/* Protocol matches. */
 	FAMILY,
 	L4PROTO, /* the transport protocol; can be negated */
@@ -371,6 +376,7 @@ enum keyword {
 	SNAT_TO_VISITOR,
 	KEEP_SOURCE, /* SNAT to the packet's own source, so that no later rule can change it */
 	DNAT_HOST_PORT,
+	DNAT_TO_NODE,     /* DNAT to the node's overlay address */
 	DNAT_TO_WEFT_DNS, /* takes OVERLAY_IP or LOOPBACK as the new destination */
 	/* Statements for the fast path. */
 	KEEP_SLOW, /* gives the packet a mark, unless it has one */
@@ -827,6 +833,12 @@ static const struct row {
 	  { { TCP_DPORT, PROBES }, { DADDR, OVERLAY_IP }, { SADDR, RANGE }, { FROM_OVERLAY_IP },
 	    { DNAT_TO_MIRROR } } },
 
+	/* Other nodes reach this Node's own address through the tunnel (io/access/nodes.c). A UDP
+	 * server that is bound to no address would answer from the tunnel's. */
+	{ "node_prerouting", "a UDP answer keeps the Node's address", IPV4_UNDERLAY,
+	  { { IIF, WIREGUARD }, { L4PROTO, IPPROTO_UDP }, { DADDR, UNDERLAY_IP },
+	    { TO_WILDCARD_SOCKET }, { DNAT_TO_NODE } } },
+
 	{ "host_ports_prerouting", "hostPorts", DUAL,
 	  { { DNAT_HOST_PORT } } },
 	{ "host_ports_output", "hostPorts", DUAL,
@@ -1260,6 +1272,9 @@ static void add_address_match(struct builder *b, const struct step *step)
 		match_first_destination(b,
 					(struct ip_prefix){ ip_from4(WEFT_DOORS), WEFT_DOORS_LEN });
 		break;
+	case TO_WILDCARD_SOCKET:
+		nft_match_wildcard_socket(b->rule);
+		break;
 	case REVERSE_PATH:
 	case NO_REVERSE_PATH:
 		nft_match_reverse_path(b->rule, step->keyword == REVERSE_PATH);
@@ -1454,6 +1469,14 @@ static void translate_to_weft_dns(struct builder *b, enum network at)
 	nft_translate_destination(b->rule, ip, WEFT_DNS_PORT);
 }
 
+static void translate_to_node(struct builder *b)
+{
+	if (b->settings->overlay_ip == 0)
+		b->incomplete = true;
+	nft_load_constant(b->rule, overlay_ip_of(b).b, 4);
+	(void)nft_nat(b->rule, NFT_NAT_DNAT, false);
+}
+
 /* Sends a TCP probe back to its sender by swapping the source and destination addresses and ports.
  * The destination is always the mirror (the first address of the pod range), so the new source is a
  * constant. Swapping fields does not change the checksums. */
@@ -1541,6 +1564,9 @@ static void add_statement(struct builder *b, const struct step *step)
 		break;
 	case DNAT_TO_WEFT_DNS:
 		translate_to_weft_dns(b, step->operand);
+		break;
+	case DNAT_TO_NODE:
+		translate_to_node(b);
 		break;
 	case DNAT_HOST_PORT:
 		translate_host_port(rule, b->six);

@@ -246,6 +246,8 @@ static const struct pb_field member_body_fields[] = {
 	{ FIELD(MEMBER_BODY, outer, outer), PB_ENDPOINT },
 	{ FIELD(MEMBER_BODY, other_ip, other_ip), PB_IP },
 	{ FIELD(MEMBER_BODY, relays, relays), PB_BLOB, .max = RELAYED_PEERS_MAX * RELAY_ENTRY_LEN },
+	{ FIELD(MEMBER_BODY, node_ip4, node_ip), PB_IP },
+	{ FIELD(MEMBER_BODY, unreached, unreached), PB_BLOB, .max = UNREACHED_MAX * UNREACHED_LEN },
 	{ LIST(MEMBER_BODY, faults, faults, n_faults), PB_MESSAGE, .table = &path_fault_table },
 };
 

@@ -111,6 +111,8 @@ TEST(the_largest_body_fits)
 	body.outer = body.control;
 	body.relays.len = RELAYED_PEERS_MAX * RELAY_ENTRY_LEN;
 	body.relays.data = arena_alloc(&arena, body.relays.len);
+	body.node_ip.len = 16;
+	body.unreached = (struct bytes){ body.relays.data, UNREACHED_MAX * UNREACHED_LEN };
 	CHECK(member_codec.encode(&body, &arena).len <= MEMBER_BODY_MAX);
 	arena_done(&arena);
 }

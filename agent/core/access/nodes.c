@@ -1,0 +1,263 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Decides which Kubernetes Nodes this node reaches at their own addresses through the tunnel
+ * (docs/internals/access.md). The API server, metrics-server and kube-proxy all dial those
+ * addresses, which lead nowhere if they are private and NAT is in between.
+ *
+ * A node announces its address itself, so the address gets a route only if it has no other meaning
+ * here. We announce the Nodes that got none, and any node's status can then name all such pairs.
+ */
+#include "core/access/private.h"
+
+#include <stdlib.h>
+
+#include "base/xalloc.h"
+
+enum {
+	REVIEW_MS = 1000,
+	RELEARN_MS = 10000, /* how long a new agent waits for the other nodes' records */
+	CLOUD_NETWORK_LEN = 16,
+};
+
+static uint32_t address_in(const struct member_body *body)
+{
+	return ip_to4(body->node_ip.len ? &body->node_ip : &body->vtep_ip);
+}
+
+static uint32_t address_of(const struct access_ctx *ctx, const struct member *member)
+{
+	struct member_body body;
+
+	gossip_body(ctx->route->member, member, &body);
+	return address_in(&body);
+}
+
+/* ---- which Nodes need a route */
+
+/* Two nodes of one home, or of homes that a VPN joins, reach each other without Weft. While probes
+ * have not shown that, we go by the router. But homes behind one carrier share its address too, and
+ * such a pair will have moved to another path. */
+static bool is_near(const struct access_ctx *ctx, const struct member *member,
+		    const struct member_body *body)
+{
+	const struct peer *peer = peers_find(&ctx->route->peers, &member->uid);
+	struct ip outer = endpoint_ip(&body->outer), own = endpoint_ip(&ctx->node->outer);
+
+	if (peer && !body->node_ip.len) {
+		if (peer->paths[SLOT_DIRECT].history.has_answered)
+			return true;
+		if (peer->chosen > SLOT_DIRECT)
+			return false;
+		if (member->behind_nat && ctx->route->nat.is_behind)
+			return true;
+	}
+	return outer.len && ip_eq(&outer, &own);
+}
+
+/* Returns false if the member is no Node, or can be reached without a route. */
+static bool find_route(const struct access_ctx *ctx, const struct member *member,
+		       struct want_gateway *ret)
+{
+	const struct peer_row *row = ledger_member(ctx->view, &member->uid);
+	struct member_body body;
+	struct ip address;
+
+	if (!row || !*row->node_ref || uid_eq(&member->uid, &ctx->settings->uid))
+		return false;
+	gossip_body(ctx->route->member, member, &body);
+	address = ip_from4(address_in(&body));
+	*ret = (struct want_gateway){ ip_prefix_of_host(address), GATEWAY_ELSEWHERE,
+				      flow_node_address(ctx->policy, &member->uid) };
+	return ret->ip && ip_is_private(&address) &&
+	       !prefix_has(ctx->settings->range, ip_to4(&address)) && !is_near(ctx, member, &body);
+}
+
+/* ---- which addresses mean something else */
+
+static bool is_in_foreign_route(const struct access_ctx *ctx, const struct member *member,
+				const struct ip *address)
+{
+	FOR_EACH_ENTRY (entry, &ctx->view->config)
+		if (entry->kind == ACCESS_ROUTE && ip_prefix_has(entry->prefix, address) &&
+		    !access_has_node(entry, &member->uid))
+			return true;
+	return false;
+}
+
+/* A cloud machine reaches the other subnets of its private network by the default route, so its
+ * routes do not show them. Such a network is usually a /16; those in 192.168 are homes. */
+static bool is_in_cloud_network(const struct access_ctx *ctx, uint32_t address)
+{
+	uint32_t own = ip_to4(&ctx->node->underlay.ip), mask = prefix_mask(CLOUD_NETWORK_LEN);
+
+	return !ctx->route->nat.is_behind && (own & mask) == (address & mask) &&
+	       own >> 16 != 0xc0a8;
+}
+
+static bool is_shadowed(const struct access_ctx *ctx, uint32_t address)
+{
+	for (size_t i = 0; ctx->report && i < ctx->report->n_shadowed; i++)
+		if (ctx->report->shadowed[i] == address)
+			return true;
+	return false;
+}
+
+/* The result of one review. */
+struct review {
+	uint32_t *addresses; /* of all members, in the order of their slots; NULL until needed */
+	size_t n, cap;
+	struct want_gateway *routes;
+	size_t unreached_len;
+	uint8_t unreached[UNREACHED_MAX * UNREACHED_LEN];
+};
+
+static bool has_twin(const struct access_ctx *ctx, struct review *review, uint32_t address)
+{
+	const struct members *members = &ctx->route->member->members;
+	size_t n = 0;
+
+	if (!review->addresses) {
+		review->addresses = xcalloc(members->n, sizeof(*review->addresses));
+		for (size_t i = 0; i < members->n; i++)
+			review->addresses[i] = address_of(ctx, members->slots[i]);
+	}
+	for (size_t i = 0; i < members->n; i++)
+		n += review->addresses[i] == address;
+	return n > 1;
+}
+
+static void add_unreached(struct review *review, uint32_t overlay_ip, enum node_obstacle obstacle)
+{
+	if (review->unreached_len == sizeof(review->unreached))
+		return;
+	memcpy(review->unreached + review->unreached_len, ip_from4(overlay_ip).b, 4);
+	review->unreached[review->unreached_len + 4] = (uint8_t)obstacle;
+	review->unreached_len += UNREACHED_LEN;
+}
+
+/* Only io/access can tell that the host has a route of its own to an address. Such an address stays
+ * in the list, so that io/access goes on checking it. */
+static void review_member(const struct access_ctx *ctx, struct review *review,
+			  const struct member *member)
+{
+	struct want_gateway route;
+	uint32_t address;
+	size_t at;
+
+	if (review->n == NODE_ROUTES_MAX || !find_route(ctx, member, &route))
+		return;
+	address = ip_to4(&route.prefix.ip);
+	if (has_twin(ctx, review, address))
+		return add_unreached(review, route.ip, NODE_IS_TWIN);
+	if (is_in_foreign_route(ctx, member, &route.prefix.ip))
+		return add_unreached(review, route.ip, NODE_IN_ROUTE);
+	if (is_in_cloud_network(ctx, address))
+		return add_unreached(review, route.ip, NODE_IN_OWN_LAN);
+	if (is_shadowed(ctx, address)) {
+		add_unreached(review, route.ip, NODE_IN_OWN_LAN);
+		route.state = GATEWAY_NONE;
+	}
+	at = VEC_LOWER_BOUND(review->n, i, ip_to4(&review->routes[i].prefix.ip) < address);
+	*VEC_INSERT(review->routes, review->n, review->cap, at) = route;
+}
+
+/* ---- passing the result to the kernel and to the other nodes */
+
+static bool has_same_routes(const struct want_nodes *want, const struct review *review)
+{
+	for (size_t i = 0; i < want->n && want->n == review->n; i++) {
+		const struct want_gateway *a = &want->items[i], *b = &review->routes[i];
+
+		if (!ip_prefix_eq(a->prefix, b->prefix) || a->state != b->state || a->ip != b->ip)
+			return false;
+	}
+	return want->n == review->n;
+}
+
+/* Until weft-kube reports the Node's address, we assume the one that the tunnel is bound to. */
+static struct ip find_own_ip(const struct access_ctx *ctx)
+{
+	const struct node_ctx *node = ctx->node;
+	struct ip own = node->k8s.host_ip.len ? node->k8s.host_ip : node->underlay.ip;
+	struct ip known = node_underlay_ip(node);
+
+	return own.len == 4 && ip_is_private(&own) && !ip_eq(&own, &known) ? own : (struct ip){ 0 };
+}
+
+static void announce(struct access_ctx *ctx, const struct review *review)
+{
+	struct node_routes *nodes = &ctx->nodes;
+	struct ip own = find_own_ip(ctx);
+
+	if (ip_eq(&own, &nodes->own_ip) &&
+	    memcmp(review->unreached, nodes->unreached, sizeof(nodes->unreached)) == 0)
+		return;
+	nodes->own_ip = own;
+	nodes->unreached_len = review->unreached_len;
+	memcpy(nodes->unreached, review->unreached, sizeof(nodes->unreached));
+	gossip_self_changed(ctx->route->member);
+}
+
+/* The first record must already have our address, or the others would drop its route each time this
+ * agent restarts. */
+void nodes_complete_record(const struct access_ctx *ctx, struct member_body *body)
+{
+	if (ctx->settings->k8s)
+		body->node_ip = find_own_ip(ctx);
+	body->unreached = (struct bytes){ ctx->nodes.unreached, ctx->nodes.unreached_len };
+}
+
+bool nodes_run(struct access_ctx *ctx)
+{
+	const struct members *members = &ctx->route->member->members;
+	struct node_routes *nodes = &ctx->nodes;
+	struct review review = { 0 };
+	bool is_partial = instant_diff_ms(ctx->out->now, ctx->node->started_at) < RELEARN_MS;
+
+	if (!ctx->settings->k8s || !instant_reached(ctx->out->now, nodes->review_at))
+		return false;
+	nodes->review_at = instant_add_ms(ctx->out->now, REVIEW_MS + (int64_t)members->n);
+	for (size_t i = 0; i < members->n; i++)
+		if (members->slots[i]->behind_nat || ctx->route->nat.is_behind)
+			review_member(ctx, &review, members->slots[i]);
+	free(review.addresses);
+	announce(ctx, &review);
+	if (has_same_routes(&nodes->want, &review) && is_partial == nodes->want.is_partial) {
+		free(review.routes);
+		return false;
+	}
+	free(nodes->routes);
+	nodes->routes = review.routes;
+	nodes->want = (struct want_nodes){ review.n, review.routes, is_partial };
+	ctx->route->forwarding.nodes = nodes->want;
+	route_node_changed(ctx->route);
+	return true;
+}
+
+size_t nodes_list_unreached(struct access_ctx *ctx, struct unreached_node *ret, size_t max)
+{
+	const struct members *members = &ctx->route->member->members;
+	bool has_nat = false;
+	size_t n = 0;
+
+	for (size_t i = 0; i < members->n; i++)
+		has_nat |= members->slots[i]->behind_nat;
+	for (size_t i = 0; has_nat && i < members->n; i++) {
+		const struct member *from = members->slots[i];
+		struct member_body body;
+		SCOPED_ARENA(arena);
+
+		gossip_whole_body(ctx->route->member, from, &arena, &body);
+		for (size_t at = 0; at + UNREACHED_LEN <= body.unreached.len; at += UNREACHED_LEN) {
+			const uint8_t *entry = (const uint8_t *)body.unreached.data + at;
+			struct ip overlay = { { entry[0], entry[1], entry[2], entry[3] }, 4 };
+			const struct uid *owner = flow_owner_of(ctx->policy, ip_to4(&overlay));
+			const struct member *to = owner ? members_by_uid(members, owner) : NULL;
+
+			if (to && entry[4] <= NODE_IN_OWN_LAN && n++ < max)
+				ret[n - 1] = (struct unreached_node){ from, to, address_of(ctx, to),
+								      entry[4] };
+		}
+	}
+	return n;
+}

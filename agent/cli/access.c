@@ -31,9 +31,10 @@ void access_read_scopes(const struct call *call, struct access_entry *entry)
 	if (call->ns)
 		add_scopes(call, entry, "namespace", call->ns, SCOPE_NAMESPACE);
 	if (!*entry->scopes)
-		die(call, EXIT_USAGE, "'%s' needs --network NAME%s", call->verb->name,
-		    entry->kind == ACCESS_CLIENT ? "; 'weftctl names' lists the networks"
-						 : ", or --namespace NAME in Kubernetes");
+		die(call, EXIT_USAGE,
+		    "'%s' needs --network NAME, or --namespace NAME in Kubernetes%s",
+		    call->verb->name,
+		    entry->kind == ACCESS_CLIENT ? "; 'weftctl names' lists the networks" : "");
 }
 
 /* Warns if a network given with --network has no containers, which often means that its name is

@@ -141,10 +141,56 @@ static const char *prefix_text(struct arena *arena, struct ip_prefix prefix)
 			    prefix.len);
 }
 
+/* What the file of a client in Kubernetes has in addition. */
+struct cluster_lines {
+	const char *dns, *services;
+};
+
+/* Weft may not read Services, so the kubectl plugin passes the address of the cluster's DNS. Nearly
+ * all installers give it the tenth address of the range. */
+static struct cluster_lines find_cluster_lines(const struct call *call,
+					       const struct access_entry *client)
+{
+	enum { DNS_OFFSET = 10 };
+	const Weft__Local__Status *status = client_ask_status(call, 0);
+	struct cluster_lines lines = { 0 };
+	const char *list = client->scopes;
+	char scope[NAME_LEN_MAX + 1];
+	struct ip dns = { 0 };
+
+	if (call->dns && !text_parse_ip(call->dns, dns.b, &dns.len))
+		die(call, EXIT_USAGE, "--dns %.80s: expected an IP address", call->dns);
+	for (size_t i = 0; i < status->n_service_ranges; i++) {
+		struct ip_prefix range = { 0 };
+
+		if (!text_parse_network(status->service_ranges[i], range.ip.b, &range.ip.len,
+					&range.len) ||
+		    (range.ip.len == 16 && !*status->range6))
+			continue;
+		lines.services = print_list_add(call->arena, lines.services, "%s",
+						prefix_text(call->arena, range));
+		if (!dns.len) {
+			dns = range.ip;
+			dns.b[dns.len - 1] += DNS_OFFSET;
+		}
+	}
+	if (!lines.services)
+		die(call, EXIT_FAILED,
+		    "the cluster's Service range is unknown: --namespace needs Kubernetes 1.33 or "
+		    "later, and a working weft-kube");
+	lines.dns = arena_printf(call->arena, "DNS = %s", text_ip(TEXT_BUF(IP), dns.b, dns.len));
+	while (access_next_scope(&list, scope))
+		lines.dns = print_list_add(call->arena, lines.dns, "%s.svc.cluster.local",
+					   scope + strlen(SCOPE_NAMESPACE));
+	lines.dns = arena_printf(call->arena, "%s, svc.cluster.local\n", lines.dns);
+	return lines;
+}
+
 /* wg-quick runs a PostUp line of this file as root, so no text of the agent may get into it. We
  * take only numbers and keys from the agent, and format them ourselves. */
 static const char *format_file(const struct call *call, const struct access_entry *added,
-			       const char *private_key, const Weft__Local__Hub *hub)
+			       const char *private_key, const Weft__Local__Hub *hub,
+			       struct cluster_lines cluster)
 {
 	const Weft__Local__Status *status = client_ask_status(call, 0);
 	struct ledger ledger = { .config = *ledger_fetch(call).config };
@@ -152,7 +198,7 @@ static const char *format_file(const struct call *call, const struct access_entr
 	struct prefix range = ledger.config.range;
 	struct access_entry entry = *added, *client = &entry;
 	struct arena *arena = call->arena;
-	const char *own, *allowed = prefix_text(arena, ip_prefix_from4(range));
+	const char *own, *dns = cluster.dns, *allowed = prefix_text(arena, ip_prefix_from4(range));
 
 	client->address = (entries_find(&ledger.config, added) ?: added)->address;
 	own = prefix_text(arena, ip_prefix_of_host(ip_from4(client->address)));
@@ -163,17 +209,20 @@ static const char *format_file(const struct call *call, const struct access_entr
 		allowed = print_list_add(arena, allowed, "%s",
 					 prefix_text(arena, ip6_of_blocks(prefix6, range, range)));
 	}
+	if (cluster.services)
+		allowed = print_list_add(arena, allowed, "%s", cluster.services);
 	FOR_EACH_ENTRY (route, &ledger.config)
 		if (route->kind == ACCESS_ROUTE && entries_share_scope(route, client))
 			allowed = print_list_add(arena, allowed, "%s",
 						 access_allowed_ips(arena, route->prefix));
+	if (!dns)
+		dns = hub->has_names ? dns_line(arena, client) : "";
 	return arena_printf(arena,
 			    "[Interface]\nPrivateKey = %s\nAddress = %s\n%sMTU = %d\n\n"
 			    "[Peer]\nPublicKey = %s\nEndpoint = %s\nAllowedIPs = %s\n"
 			    "PersistentKeepalive = 25\n",
-			    private_key, own, hub->has_names ? dns_line(arena, client) : "",
-			    CLIENT_MTU, key_text(arena, hub->key.data), endpoint_text(call, hub),
-			    allowed);
+			    private_key, own, dns, CLIENT_MTU, key_text(arena, hub->key.data),
+			    endpoint_text(call, hub), allowed);
 }
 
 static bool is_dark(const QRcode *code, int x, int y)
@@ -225,12 +274,17 @@ static enum exit_status run_add(const struct call *call)
 	const char *private_key = choose_key(call, &entry.key);
 	const Weft__Local__QueryNode *node;
 	const Weft__Local__Client *client;
+	struct cluster_lines cluster = { 0 };
 	struct rows rows;
 
 	access_read_scopes(call, &entry);
+	if (call->dns && !call->ns)
+		die(call, EXIT_USAGE, "--dns goes only with --namespace");
 	if (call->endpoint && call->endpoint[strspn(call->endpoint, TEXT_ALNUM ".-:[]")])
 		die(call, EXIT_USAGE, "--endpoint %.80s: expected HOST or HOST:PORT",
 		    call->endpoint);
+	if (access_is_of_namespaces(&entry))
+		cluster = find_cluster_lines(call, &entry);
 	rows = ledger_fetch(call);
 	entry.nodes[entry.n_nodes++] =
 		access_find_node(call, &rows, call->node ?: client_ask_status(call, 0)->name);
@@ -246,7 +300,7 @@ static enum exit_status run_add(const struct call *call)
 		    : *node->fault ? node->fault
 				   : "see 'weftctl status' there");
 	}
-	print_file(call, client, format_file(call, &entry, private_key, node->hub));
+	print_file(call, client, format_file(call, &entry, private_key, node->hub, cluster));
 	if (fflush(stdout) != 0)
 		/* The output failed, and it held the only copy of the private key. Nobody could
 		 * connect as this client, so remove it again. */
@@ -262,20 +316,26 @@ static enum exit_status run_add(const struct call *call)
 const struct verb verb_client_add = {
 	.name = "client add",
 	.arg = "NAME",
-	.options = { "network", "node", "endpoint", "public-key", "qr" },
+	.options = { "network", "namespace", "node", "endpoint", "dns", "public-key", "qr" },
 	.summary = "give a laptop or phone access over WireGuard",
 	.help = "Adds a client and prints its configuration for wg-quick or the WireGuard app.\n"
 		"Run this on a manager. The client can reach only the containers and routes of\n"
-		"the networks that you specify.\n\n"
+		"the networks that you specify. In Kubernetes, it can reach the pods, Services\n"
+		"and routes of the namespaces that you specify.\n\n"
 		"Weft does not store the client's private key, so the configuration cannot be\n"
 		"shown again.\n\n"
 		"Options:\n"
-		"  --network NAME    A container network that the client may reach. Required, and\n"
-		"                    can be repeated.\n"
+		"  --network NAME    A container network that the client may reach. Can be\n"
+		"                    repeated.\n"
+		"  --namespace NS    A Kubernetes namespace that the client may reach, or several\n"
+		"                    with commas. For policies, the client is a pod of the first.\n"
 		"  --node NODE       The node that the client connects to. The default is this\n"
 		"                    node.\n"
 		"  --endpoint HOST   The address or name at which the client reaches that node,\n"
 		"                    as HOST or HOST:PORT.\n"
+		"  --dns ADDRESS     With --namespace, the address of the cluster's DNS Service.\n"
+		"                    'kubectl weft' looks it up. The default is the tenth address\n"
+		"                    of the Service range.\n"
 		"  --public-key KEY  Use the client's existing public key instead of generating a\n"
 		"                    key pair. You then add the private key to the configuration\n"
 		"                    yourself.\n"

@@ -73,7 +73,7 @@ struct call {
 	const char *uses, *verdict;
 	const char *bundle;
 	const char *host_root;
-	const char *node, *endpoint, *public_key;
+	const char *node, *endpoint, *dns, *public_key;
 	uint64_t given;           /* bit i is set if options[i] in main.c was given */
 	unsigned wait_s, since_s; /* --wait and --since; since_s is UINT_MAX if not given */
 	unsigned ttl_s;           /* a join token's lifetime, or TTL_FOREVER */

@@ -102,6 +102,7 @@ static const struct cli_option options[] = {
 	{ "node", 0, "NODE", STORED(TEXT, node), "the node that the client connects to" },
 	{ "endpoint", 0, "HOST", STORED(TEXT, endpoint),
 	  "where the client reaches the node, as HOST or HOST:PORT" },
+	{ "dns", 0, "ADDRESS", STORED(TEXT, dns), "the address of the cluster's DNS Service" },
 	{ "public-key", 0, "KEY", STORED(TEXT, public_key), "use the client's existing key" },
 	{ "qr", 0, NULL, STORED(FLAG, qr), "print a QR code for the app on a phone" },
 	{ "namespace", 0, "NS", STORED(TEXT, ns), "a Kubernetes or policy namespace" },

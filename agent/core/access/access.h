@@ -3,7 +3,7 @@
 /*
  * Three features that go beyond unicast between pods: WireGuard clients, routes to external
  * networks, and multicast (docs/internals/access.md). An operator enables each with an entry in the
- * ledger, which lists the scopes that may use it. Only the routes to Kubernetes Nodes need no entry.
+ * ledger, which lists the scopes that may use it. Only routes to Kubernetes Nodes need no entry.
  *
  *   clients.c    a WireGuard client is a pod that the agent attaches by itself
  *   routes.c     chooses the gateway of each route, and lists the pods that may use it
@@ -92,6 +92,8 @@ void clients_describe(struct access_ctx *ctx, struct query_facts *ret);
 /* Returns true if the flow comes from a client and is forbidden. A client may reach only pods, and
  * the routes and open hosts with which it shares a scope. */
 bool clients_refuse(struct access_ctx *ctx, const struct flow *flow);
+/* Returns true if the flow leads to a client of namespaces, and comes from outside them. */
+bool clients_refuse_visitor(struct access_ctx *ctx, const struct flow *flow);
 
 /* ---- routes.c: routes to external networks */
 

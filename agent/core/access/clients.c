@@ -13,7 +13,10 @@
 
 #define CLIENT_IFNAME "wg"
 
-enum { RETRY_MS = 2000 };
+enum { RETRY_MS = 2000, DNS_PORT = 53 };
+
+/* Where the cluster's DNS servers run. */
+static const struct access_entry system_namespace = { .scopes = SCOPE_NAMESPACE "kube-system" };
 
 static bool is_our_client(const struct access_ctx *ctx, const struct access_entry *entry)
 {
@@ -48,10 +51,15 @@ void clients_reserve_blocks(struct access_ctx *ctx)
 static struct bytes identity_of(struct access_ctx *ctx, const struct access_entry *client)
 {
 	struct label labels[3 + NAME_LEN_MAX];
+	bool has_namespace = access_is_of_namespaces(client);
+	const char *list = client->scopes, *ns = DEFAULT_NAMESPACE;
 	char network[NAME_LEN_MAX + 1];
 	size_t n = 0;
 
-	for (const char *list = client->scopes; access_next_scope(&list, network);) {
+	/* For policies, a client with several namespaces is a pod of the first. */
+	if (has_namespace && access_next_scope(&list, network))
+		ns = out_text(ctx->out, "%s", network + strlen(SCOPE_NAMESPACE));
+	while (!has_namespace && access_next_scope(&list, network)) {
 		if (n == 0)
 			labels[n++] =
 				(struct label){ LABEL_NETWORK, out_text(ctx->out, "%s", network) };
@@ -59,8 +67,7 @@ static struct bytes identity_of(struct access_ctx *ctx, const struct access_entr
 	}
 	labels[n++] = (struct label){ out_text(ctx->out, LABEL_NAME "%s", client->name), "" };
 	labels[n++] = (struct label){ LABEL_CLIENT, "" };
-	return identity_pack(&(struct pod_identity){ DEFAULT_NAMESPACE, { n, labels } },
-			     &ctx->out->arena);
+	return identity_pack(&(struct pod_identity){ ns, { n, labels } }, &ctx->out->arena);
 }
 
 /* Hashes the client's key and networks into a number that is stored with its pod. If a client is
@@ -176,11 +183,13 @@ static struct want_client want_client(struct access_ctx *ctx, const struct acces
 
 	memcpy(want.host_if, pod->host_if, sizeof(want.host_if));
 	FOR_EACH_ENTRY (entry, config) {
-		if (entry->kind == ACCESS_ROUTE && entries_share_scope(entry, client))
+		if (entry->kind == ACCESS_ROUTE && scope_may_use(entry, pod->identity))
 			routes[want.n_routes++] = entry->prefix;
 		if (entry->kind == ACCESS_HOST && entries_share_scope(entry, client))
 			want.n_routes += list_host(ctx, &entry->nodes[0], routes + want.n_routes);
 	}
+	if (ctx->settings->k8s)
+		want.pods = scope_list_cluster(ctx, client);
 	return want;
 }
 
@@ -202,8 +211,12 @@ void clients_want(struct access_ctx *ctx)
 	want->client_addresses = scope_finish_list(&addresses, &ctx->arena);
 	want->clients = clients;
 	want->hub = (struct want_wg_device){ .port = hub_port(ctx), .mtu = CLIENT_MTU };
-	if (want->n_clients > 0)
-		derive_hub_key(ctx, want->hub.secret_key);
+	if (want->n_clients == 0)
+		return;
+	derive_hub_key(ctx, want->hub.secret_key);
+	want->is_kubernetes = ctx->settings->k8s;
+	if (want->is_kubernetes)
+		want->system_pods = scope_list_cluster(ctx, &system_namespace);
 }
 
 /* ---- information about clients for weftctl */
@@ -227,6 +240,21 @@ void clients_describe(struct access_ctx *ctx, struct query_facts *ret)
 	crypto_scalarmult_base(ret->hub_key.b, secret);
 }
 
+static bool is_pod_of(struct access_ctx *ctx, const struct access_entry *scopes, struct ip ip)
+{
+	return scope_may_use(scopes, acl_identity_at(ctx->policy->policies, ip_to4(&ip)));
+}
+
+bool clients_refuse_visitor(struct access_ctx *ctx, const struct flow *flow)
+{
+	struct ip from = flow_end_twin(ctx->policy, &flow->from, 4);
+	struct ip to = flow_end_twin(ctx->policy, &flow->to, 4);
+	const struct access_entry *client = entries_client_at(&ctx->view->config, ip_to4(&to));
+
+	return client && access_is_of_namespaces(client) && !is_pod_of(ctx, client, from) &&
+	       ip_to4(&from) != flow_node_address(ctx->policy, &client->nodes[0]);
+}
+
 bool clients_refuse(struct access_ctx *ctx, const struct flow *flow)
 {
 	const struct ledger_config *config = &ctx->view->config;
@@ -241,6 +269,9 @@ bool clients_refuse(struct access_ctx *ctx, const struct flow *flow)
 			return false;
 	if (!prefix_has(config->range, ip_to4(&to)))
 		return true;
+	if (access_is_of_namespaces(client))
+		return !is_pod_of(ctx, client, to) &&
+		       !(flow->port == DNS_PORT && is_pod_of(ctx, &system_namespace, to));
 	if (ip_to4(&to) % BLOCK_SIZE != BLOCK_NODE_OFFSET)
 		return false;
 	FOR_EACH_ENTRY (entry, config)

@@ -26,8 +26,8 @@ enum {
  * kube-proxy, portmap, Calico, Cilium and Tailscale use. */
 enum { MARK_TO_GATEWAY = 0x57, MARK_AT_GATEWAY = 0x58 };
 /* The mark of a packet for a Kubernetes Node's own address. It takes only the lowest byte, because
- * kube-proxy's bit must survive. */
-enum { MARK_TO_NODE = 0x59, MARK_TO_NODE_BITS = 0xff };
+ * kube-proxy's bit must survive. 0x59 belongs to the fast path. */
+enum { MARK_TO_NODE = 0x5a, MARK_TO_NODE_BITS = 0xff };
 
 /* ---- the entries that the ledger stores */
 
@@ -70,6 +70,12 @@ static inline bool access_next_scope(const char **list, char ret[static NAME_LEN
 	return len > 0;
 }
 
+/* A client's scopes are either all namespaces or all networks. */
+static inline bool access_is_of_namespaces(const struct access_entry *client)
+{
+	return strncmp(client->scopes, SCOPE_NAMESPACE, strlen(SCOPE_NAMESPACE)) == 0;
+}
+
 static inline bool access_has_node(const struct access_entry *entry, const struct uid *uid)
 {
 	for (size_t i = 0; i < entry->n_nodes; i++)
@@ -98,6 +104,7 @@ struct want_client {
 	struct wg_pk key;
 	size_t n_routes;
 	const struct ip_prefix *routes; /* the subnets and open hosts that this client may reach */
+	struct address_list pods;       /* on a Kubernetes Node: the pods of its namespaces */
 };
 
 enum gateway_state {
@@ -174,6 +181,9 @@ struct want_access {
 	size_t n_clients, n_routes, n_multicasts;
 	const struct want_client *clients;
 	struct address_list client_addresses;
+	/* This is a Kubernetes Node, whose clients may send DNS queries to `system_pods`. */
+	bool is_kubernetes;
+	struct address_list system_pods;
 	const struct want_access_route *routes;
 	const struct want_multicast *multicasts;
 	struct want_nodes nodes;

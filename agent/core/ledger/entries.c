@@ -174,15 +174,32 @@ static uint32_t choose_address(const struct ledger *ledger, const struct uid *no
 		       : 0;
 }
 
+/* Only a Kubernetes Node has Services, and only a plain machine has the names of containers. */
+static bool suits_node(const struct access_entry *client, const struct peer_row *node)
+{
+	char scope[NAME_LEN_MAX + 1];
+
+	for (const char *list = client->scopes; access_next_scope(&list, scope);)
+		if (begins_with(scope, SCOPE_NAMESPACE) != (*node->node_ref != '\0'))
+			return false;
+	return true;
+}
+
 static void prepare_client(const struct ledger *ledger, struct access_entry *client,
 			   struct reply *reply)
 {
 	const struct peer_row *node = ledger_member(ledger, &client->nodes[0]);
 
-	if (!node || RULE(client_on_plain_machine, *node->node_ref)) {
+	if (!node) {
+		ledger_reply(reply, OUTCOME_DENIED, "that node is not in the cluster");
+		return;
+	}
+	if (RULE(client_suits_node, !suits_node(client, node))) {
 		ledger_reply(reply, OUTCOME_DENIED,
-			     "clients can only connect to a plain machine of the "
-			     "cluster, not to a Kubernetes Node: choose one with --node");
+			     "%.100s is %s: use that option alone, or choose another with --node",
+			     node->name,
+			     *node->node_ref ? "a Kubernetes Node, whose clients need --namespace"
+					     : "no Kubernetes Node, so its clients need --network");
 		return;
 	}
 	client->address = choose_address(ledger, &node->uid);

@@ -174,12 +174,23 @@ static const char *warn_of_etcd(struct status_ctx *ctx)
 	return shared_store_warning(ctx->leader);
 }
 
+static void add_service_range(struct status_ctx *ctx, Weft__Local__Status *report,
+			      struct ip_prefix range)
+{
+	if (range.ip.len)
+		report->service_ranges[report->n_service_ranges++] =
+			out_text(ctx->out, "%s/%u", report_text_ip(ctx, range.ip), range.len);
+}
+
 void report_k8s(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	if (ctx->settings->etcd || shared_store_is_etcd(ctx->leader))
 		report_warn(ctx, report, FAULT_K8S_STORE, warn_of_etcd(ctx));
 	if (!ctx->settings->k8s)
 		return;
+	report->service_ranges = out_list(ctx->out, 2);
+	add_service_range(ctx, report, ctx->node->k8s.services.v4);
+	add_service_range(ctx, report, ctx->node->k8s.services.v6);
 	report_warn(ctx, report, FAULT_K8S_API, warn_of_api(ctx));
 	report_warn(ctx, report, FAULT_K8S_STORE, shared_store_warning(ctx->leader));
 	report_warn(ctx, report, FAULT_K8S_NO_AGENT, warn_of_nodes(ctx));

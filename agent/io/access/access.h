@@ -10,6 +10,7 @@
  * restart and another program's interference. All of it goes on working without the agent.
  *
  *   hub.c      the clients' WireGuard device, and its wiring to their veths
+ *   hub_kube.c what those clients may reach on a Kubernetes Node
  *   gateway.c  marks the packets of routes, and sends them to the gateway
  *   nodes.c    marks the packets for Kubernetes Nodes, which gateway.c routes too
  *   copier.c   copies multicast packets to pods and to other nodes

@@ -192,7 +192,10 @@ static void write_rules(struct access_pass *pass)
 {
 	struct table_draft draft = table_begin(pass, &pass->io->hub_rules);
 
-	hub_add_rules(&draft);
+	if (pass->want->is_kubernetes)
+		hub_kube_add_rules(&draft);
+	else
+		hub_add_rules(&draft);
 	table_commit(&draft);
 }
 

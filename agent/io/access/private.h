@@ -111,6 +111,7 @@ void table_remove(struct access_pass *pass, struct access_table *table);
 
 /* These fill the draft of a feature's table in the family inet. They do no I/O. */
 void hub_add_rules(struct table_draft *draft);
+void hub_kube_add_rules(struct table_draft *draft);
 void gateway_add_rules(struct table_draft *draft, const struct rtnl_addresses *own);
 void nodes_add_rules(struct table_draft *draft, struct address_list addresses);
 void copier_add_guards(struct table_draft *draft);

@@ -83,7 +83,7 @@ STATUS_JSON = {
     "uid": UID.hex(), "cluster_uuid": "10111213-1415-1617-1819-1a1b1c1d1e1f",
     "detail": "", "cluster_name": "", "warnings": [], "keys": [], "targets": TARGETS,
     "verdict": "", "code": "", "health": "well", "faults": [], "more_faults": False,
-    "range6": "", "overlay_ip6": "", "containers": [],
+    "range6": "", "overlay_ip6": "", "containers": [], "service_ranges": [],
     "policy": {"state": "off", "policies": 0, "unknown_pods": 0, "stale_ms": 0,
                "plain_machines": 0},
     "encryption": {"rule": "auto", "pairs": {}, "unable_peers": 0, "port": 0, "key": "",

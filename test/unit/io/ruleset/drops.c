@@ -248,6 +248,8 @@ TEST(drops_of_clients_routes_and_multicast_need_no_conntrack_entry)
 	struct review review = { 0 };
 
 	hub_add_rules(&draft);
+	hub_kube_add_rules(&draft);
+	nodes_add_rules(&draft, (struct address_list){ 0 });
 	gateway_add_rules(&draft, &(struct rtnl_addresses){ 0 });
 	copier_add_guards(&draft);
 	review_batch(&draft.batch, &review);

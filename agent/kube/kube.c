@@ -251,6 +251,12 @@ static bool agent_lacks_cluster(const struct kube *kube)
 	return kube->push.state == PUSH_ANSWERS && !kube->push.agent.has_cluster;
 }
 
+/* An agent without a range may be waiting beside another pod network, and be deleted again. */
+static bool agent_has_range(const struct kube *kube)
+{
+	return kube->push.state == PUSH_ANSWERS && !kube->push.agent.lacks_range;
+}
+
 static uint64_t measure_stale_ms(struct kube *kube)
 {
 	bool stale = false;
@@ -332,6 +338,13 @@ static void start_notice(struct kube *kube, const struct cache_item *own, struct
 		api_start(&kube->api, SLOT_NOTICE, &request);
 }
 
+/* The API server would refuse a control-plane Node that does not have its annotation yet. */
+static bool may_create_secret(const struct kube *kube)
+{
+	return role_of(kube) == ROLE_CONTROL_PLANE ? agent_has_range(kube)
+						   : role_of(kube) != ROLE_WORKER;
+}
+
 static void start_due(struct kube *kube, struct arena *arena)
 {
 	const struct cache *nodes = &kube->informers[KUBE_NODES].held;
@@ -344,7 +357,10 @@ static void start_due(struct kube *kube, struct arena *arena)
 		if (informer_request(&kube->informers[i], now(), arena, &request))
 			api_start(&kube->api, i, &request);
 	}
-	kube->secret.only_reads = role_of(kube) == ROLE_WORKER;
+	kube->condition.may_be_trial = !agent_has_range(kube);
+	if (kube->secret.only_reads && may_create_secret(kube))
+		request_backoff_reset(&kube->secret.backoff);
+	kube->secret.only_reads = !may_create_secret(kube);
 	if (!kube->api.calls[SLOT_RANGES].running &&
 	    ranges_request(&kube->ranges, agent_lacks_cluster(kube), now(), arena, &request))
 		api_start(&kube->api, SLOT_RANGES, &request);

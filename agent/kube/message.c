@@ -136,6 +136,7 @@ bool message_decode(const Weft__Local__Answer *answer, struct agent_info *ret)
 	info.lists[KUBE_CLUSTER_POLICIES] = info.lists[KUBE_POLICIES] = kube->policies;
 	info.lists[KUBE_PODS] = kube->pods;
 	info.ready = kube->ready;
+	info.lacks_range = kube->lacks_range;
 	snprintf(info.detail, sizeof(info.detail), "%s", kube->detail);
 	snprintf(info.lost, sizeof(info.lost), "%s", kube->lost);
 	*ret = info;

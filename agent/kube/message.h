@@ -40,7 +40,7 @@ struct agent_info {
 	bool has_cluster;
 	uint8_t cluster[16];
 	uint64_t lists[KUBE_RESOURCES]; /* the ID of each list that the agent has, or 0 */
-	bool ready;
+	bool ready, lacks_range;
 	char detail[KUBE_TEXT_MAX + 1]; /* why the agent is not ready */
 	/* A warning about pods whose address blocks this node no longer owns, or an empty
 	 * string. */

@@ -42,11 +42,14 @@ static bool is_missing(struct condition *condition, const struct cache *nodes, b
 
 /* If this is a control-plane Node whose weft/leaders annotation is outdated, returns the correct
  * value: the names of all control-plane Nodes. Otherwise returns NULL. */
-static const char *missing_leaders(const struct cache *nodes, const char *name, struct arena *arena)
+static const char *missing_leaders(const struct condition *condition, const struct cache *nodes,
+				   struct arena *arena)
 {
-	const struct cache_item *own = cache_find(nodes, name);
+	const struct cache_item *own = cache_find(nodes, condition->context->node);
 	const char *names = "";
 
+	if (own && !own->leaders_crc && condition->may_be_trial)
+		return NULL;
 	for (size_t i = 0; own && own->control_plane && i < nodes->n; i++)
 		if (nodes->all[i].control_plane && !nodes->all[i].gone)
 			names = arena_printf(arena, "%s%s%s", names, *names ? "," : "",
@@ -58,7 +61,7 @@ bool own_node_condition_request(struct condition *condition, struct instant now,
 				bool agent_ready, const struct cache *nodes, struct arena *arena,
 				struct request *ret)
 {
-	const char *leaders = missing_leaders(nodes, condition->context->node, arena);
+	const char *leaders = missing_leaders(condition, nodes, arena);
 	bool missing = is_missing(condition, nodes, agent_ready) || leaders;
 	char at[32];
 

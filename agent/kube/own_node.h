@@ -14,6 +14,8 @@
 #include "kube/request.h"
 
 struct condition {
+	/* Weft may yet be deleted without a reset, so the Node must get no first annotation. */
+	bool may_be_trial;
 	/* The last request: whether it is still running, whether it marks the network as up, and
 	 * whether it writes the annotation instead of the condition. */
 	bool in_flight, up, names_leaders;

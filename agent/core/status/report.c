@@ -215,7 +215,7 @@ static void fill_keys(struct status_ctx *ctx, Weft__Local__Status *report)
 
 	if (ctx->member->keys.trouble[0])
 		report_warn(ctx, report, FAULT_SECRET, ctx->member->keys.trouble);
-	else if (ctx->member->keys.ids.n == 0)
+	else if (ctx->member->keys.ids.n == 0 && !ctx->settings->range_is_open)
 		report_warn(
 			ctx, report, FAULT_SECRET,
 			"weft-kube has not read the Secret weft yet: this node cannot connect to "
@@ -471,6 +471,7 @@ void report_to_kube(struct status_ctx *ctx, uint32_t client)
 	k8s->name = ctx->settings->name;
 	if (!uuid_is_zero(&ctx->node->cluster))
 		k8s->cluster = out_bytes(ctx->out, &ctx->node->cluster, sizeof(struct uuid));
+	k8s->lacks_range = ctx->settings->range_is_open;
 	k8s->list = k8s_list_held(ctx->node);
 	k8s->namespaces = ctx->policy->store.lists[OBJECT_NAMESPACE].whole;
 	k8s->policies = ctx->policy->store.lists[OBJECT_POLICY].whole;

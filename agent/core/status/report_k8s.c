@@ -51,7 +51,7 @@ static const char *warn_of_nodes(struct status_ctx *ctx)
 			names = out_text(ctx->out, "%s%s%s", names, *names ? ", " : "",
 					 place->name);
 	}
-	if (!n)
+	if (!n || ctx->settings->range_is_open)
 		return NULL;
 	if (n > K8S_NAMED)
 		names = out_text(ctx->out, "%s and %zu more", names, n - K8S_NAMED);

@@ -23,6 +23,7 @@ nav:
   - install/linux.md
   - install/other-linux.md
   - install/automation.md
+  - install/k3s.md
   - install/migrate.md
 - Connect:
   - Docker and podman: guides/containers.md

@@ -16,9 +16,9 @@ def pod(name, node, labels, *command, **spec):
     return objects.pod(NAMESPACE, name, node, labels, objects.container(*command), **spec)
 
 
-def database(node, *more_ports, host_port=None):
+def database(node, *more_ports, host_port=None, **spec):
     """The pod db, and its Service."""
-    db = pod("db", node, {"app": "db"}, *objects.SERVE)
+    db = pod("db", node, {"app": "db"}, *objects.SERVE, **spec)
     if host_port:
         db["spec"]["containers"][0]["ports"] = [{"containerPort": HTTP_PORT, "hostPort": host_port}]
     return [db, objects.service(NAMESPACE, "db", [objects.port(HTTP_PORT), *more_ports])]
@@ -41,10 +41,11 @@ def wait_served(client, address):
 class Sample:
     """Starts the application, and waits until its pods run."""
 
-    def __init__(self, kube, host_port=None):
+    def __init__(self, kube, host_port=None, **spec):
         self.kube = kube
-        kube.apply(*objects.namespace(NAMESPACE), *database("n2", host_port=host_port),
-                   pod("web", "n1", {"app": "web"}, "/agnhost", "pause"), pod("other", "n1", {}))
+        kube.apply(*objects.namespace(NAMESPACE), *database("n2", host_port=host_port, **spec),
+                   pod("web", "n1", {"app": "web"}, "/agnhost", "pause", **spec),
+                   pod("other", "n1", {}, **spec))
         found = pods.wait_running(kube, NAMESPACE)
         self.db, self.web, self.other = found["db"], found["web"], found["other"]
         self.service = service_address(kube)

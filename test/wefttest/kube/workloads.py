@@ -13,10 +13,13 @@ NAMESPACE = "workloads"
 MANIFESTS = pathlib.Path(cache.HERE, "manifests")
 
 
-def install_dns(kube):
+def dns_manifest(kube):
     address = components.service_address(kube.services, components.DNS_HOST)
-    kube.kubectl("apply", "-f", "-",
-                 stdin=(MANIFESTS / "coredns.yaml").read_text().replace("10.96.0.10", address))
+    return (MANIFESTS / "coredns.yaml").read_text().replace("10.96.0.10", address)
+
+
+def install_dns(kube):
+    kube.kubectl("apply", "-f", "-", stdin=dns_manifest(kube))
     kube.wait_rolled_out("kube-system", "deploy/coredns")
 
 

@@ -118,14 +118,19 @@ def test_pod_reaches_no_agent_while_the_agents_use_the_tunnel(net):
 
 
 def test_container_of_a_bridge_cannot_dial_as_its_node(net):
-    """The host masquerades it, so it has the only source address that the other node accepts."""
+    """The host masquerades it, so it has the only source address that the other node accepts. It
+    dials that node directly, and through another program's DNAT rule."""
     _, _, n3, n4, _ = net.nodes
-    own, other = (traffic.Dial(place, n4, "tcp/6785", n4.overlay_address())
-                  for place in (n3, add_engine(n3)))
-    with other.start() as refused, own.start() as allowed:
+    container, service = add_engine(n3), "10.96.0.1"
+    n3.nft(f"""table ip proxy {{ chain services {{
+        type nat hook prerouting priority dstnat; ip daddr {service} dnat to {n4.overlay_address()}
+    }}; }}""")
+    own, direct, translated = (traffic.Dial(place, n4, "tcp/6785", address) for place, address in (
+        (n3, n4.overlay_address()), (container, n4.overlay_address()), (container, service)))
+    with direct.start() as first, translated.start() as second, own.start() as allowed:
         assert select.select([], [allowed], [], 30)[1]
         assert own.outcome(allowed) is traffic.Outcome.OPEN
-        assert not select.select([], [refused], [], traffic.GRACE_S)[1]
+        assert not select.select([], [first, second], [], traffic.GRACE_S)[1]
 
 
 def test_public_node_relays_again_when_it_returns(net):

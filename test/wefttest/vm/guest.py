@@ -30,7 +30,7 @@ from wefttest.wait import EMULATED, Deadline
 WITHHELD = "/etc/modprobe.d/withheld.conf"  # in the guest; remove it, and the modules load
 FIRST_MODULES = ("virtio_pci", "virtio_console", "virtio_rng", "9pnet_virtio", "9p", "overlay")
 PASSED_ON = ("WEFT_", "ASAN_", "UBSAN_", "LSAN_", "PYTHON", "LANG", "HOME")
-MEMORY_MIB = 2048
+MEMORY_MIB = 4096  # also for the disks of Kubernetes' nodes; only what is used counts
 DAY_S = 24 * 3600
 # With fixed addresses QEMU can use again what it has translated for another process. The settings
 # of the clocks spare their calibration: a busy wait is the slowest thing to emulate.

@@ -344,13 +344,13 @@ enum fault_level {
 	  "start its machine or its agent. If it has a new address, point its DNS name there, " \
 	  "or run 'weftctl join ADDRESS' here", \
 	  "start its machine, or Weft's pod there") \
-	X(FAULT_NOT_CALLED, "not-called", IS_NODE, \
+	X(FAULT_NOT_CALLED, "not-called", IS_CAUSE, \
 	  "the container runtime on {node} does not call Weft", \
 	  "new pods there do not start, or use another network", \
-	  "Weft's files are in {detail}. For Debian's containerd, set bin_dir = \"/opt/cni/bin\" " \
-	  "in /etc/containerd/config.toml, and restart it. On k3s, turn flannel off as in " \
-	  "docs/install/k3s.md. For other directories, set the Helm values cni.confDir and " \
-	  "cni.binDir") \
+	  "Weft's files are in {detail}. On k3s, turn flannel off as in docs/install/k3s.md. " \
+	  "For Debian's containerd, set bin_dir = \"/opt/cni/bin\" in " \
+	  "/etc/containerd/config.toml, and restart it. For other directories, set the Helm " \
+	  "values cni.confDir and cni.binDir") \
 	X(FAULT_NODE_ADDRESS, "node-address", IS_WARNING, \
 	  "some Nodes cannot reach each other at their own addresses", \
 	  "pods reach pods, but kubectl logs, metrics and hostNetwork pods may fail", \

@@ -37,8 +37,8 @@ static bool has_lasted(const struct policy_ctx *ctx, struct instant since)
 	       PATIENCE_MS;
 }
 
-/* A pod that waits for a volume looks just the same, so one that might do so counts only if nothing
- * shows that the runtime has ever called. */
+/* A pod that waits for a volume, or for a runtime that the node lacks, looks just the same. One
+ * that might do so counts only if nothing shows that the runtime has ever called. */
 static bool is_bypassed(const struct policy_ctx *ctx, const struct announced_pod *pod)
 {
 	const struct bypass *bypass = &ctx->bypass;
@@ -46,7 +46,7 @@ static bool is_bypassed(const struct policy_ctx *ctx, const struct announced_pod
 	if (!pod->needs_network || !has_lasted(ctx, pod->since) ||
 	    (bypass->was_called && instant_reached(bypass->called_at, pod->since)))
 		return false;
-	if (pod->has_volumes && (bypass->was_called || ctx->ipam->pods.n > 0))
+	if (pod->may_wait && (bypass->was_called || ctx->ipam->pods.n > 0))
 		return false;
 	return !labels_is_attached(ctx, pod);
 }

@@ -196,7 +196,7 @@ static void announce_pod(struct policy_ctx *ctx, const struct object *object)
 	const char *name = out_text(ctx->out, "%s/%s", object->ns, object->name);
 	struct announced_pod announced = { .ip = object->pod.ip,
 					   .needs_network = object->pod.needs_network,
-					   .has_volumes = object->pod.has_volumes,
+					   .may_wait = object->pod.may_wait,
 					   .chooses_address = object->pod.chooses_address,
 					   .has_unknown_annotation =
 						   object->pod.has_unknown_annotation,

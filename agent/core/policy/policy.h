@@ -218,7 +218,7 @@ struct labelling {
 		char uid[POD_UID_MAX + 1];
 		uint32_t ip;
 		/* These are as in struct object. */
-		bool needs_network, has_volumes, chooses_address, has_unknown_annotation;
+		bool needs_network, may_wait, chooses_address, has_unknown_annotation;
 		struct instant since; /* when weft-kube last reported the pod */
 		/* A counted reference to the pod's identity, or NULL if we have none for it. */
 		const struct held_identity *identity;

@@ -864,6 +864,8 @@ static void put_spec(struct writer *w, enum k8s_resource resource, struct bytes 
 		put_containers(w, spec, "containers");
 		if (may_await_volumes(spec))
 			put_key(w, "volumes", "[{}]");
+		if (json_cut_field(spec, "runtimeClassName").len > 0)
+			put_key(w, "runtimeClassName", "0");
 		put_text(w, "}");
 	}
 }

@@ -390,7 +390,8 @@ static void read_pod(const struct field *root, const struct field *metadata, str
 	ret->pod.uid = "";
 	read_status(json_member(root->json, "status"), ret);
 	read_annotations(annotations.json, ret);
-	ret->pod.has_volumes = json_member(spec.json, "volumes");
+	ret->pod.may_wait = json_member(spec.json, "volumes") ||
+			    json_member(spec.json, "runtimeClassName");
 	if (mirror.json || uid.json)
 		(void)field_text(mirror.json ? &mirror : &uid, SYNTAX_UID, &ret->pod.uid);
 	if (root->reading->error || !field_labels(&labels, &kind.labels) ||

@@ -75,6 +75,17 @@ def test_value_in_the_status_is_the_cure(kube):
         node.agent.wait_status(lambda status: status["code"] != "not-called", "no fault")
 
 
+def test_pods_that_wait_for_something_else_raise_no_alarm(kube):
+    n1 = kube.nodes[0]
+    kube.apply({"apiVersion": "node.k8s.io/v1", "kind": "RuntimeClass", "handler": "nvidia",
+                "metadata": {"name": "nvidia"}})
+    kube.apply(sample.pod("gpu", "n1", {}, runtimeClassName="nvidia"),
+               sample.pod("disk", "n1", {}, volumes=[{"name": "a", "secret": {"secretName": "a"}}]))
+    begun_ms = n1.agent.status()["uptime_ms"]
+    later = n1.agent.wait_status(lambda status: status["uptime_ms"] > begun_ms + 35_000, "35 s")
+    assert later["code"] != "not-called"
+
+
 def test_dual_stack_cluster_learns_that_it_gets_ipv4_alone(kube):
     wait_status(kube.nodes[0], "its pods get only IPv4", "WEFT_FAMILIES=v4,v6")
 

@@ -15,9 +15,6 @@
 
 enum { RETRY_MS = 2000, DNS_PORT = 53 };
 
-/* Where the cluster's DNS servers run. */
-static const struct access_entry system_namespace = { .scopes = SCOPE_NAMESPACE "kube-system" };
-
 static bool is_our_client(const struct access_ctx *ctx, const struct access_entry *entry)
 {
 	return entry->kind == ACCESS_CLIENT && access_has_node(entry, &ctx->settings->uid) &&
@@ -193,6 +190,23 @@ static struct want_client want_client(struct access_ctx *ctx, const struct acces
 	return want;
 }
 
+/* Other pods of that namespace may forward port 53 to any Service, as k3s's load balancer does. */
+static bool is_cluster_dns(const struct held_identity *identity)
+{
+	return identity && scope_has_interface(SCOPE_NAMESPACE "kube-system", identity) &&
+	       strstr(identity_label(identity, "k8s-app") ?: "", "dns");
+}
+
+static struct address_list list_cluster_dns(struct access_ctx *ctx)
+{
+	struct scope_addresses found = { 0 };
+
+	for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);)
+		if (is_cluster_dns(pod.identity))
+			*VEC_PUSH(found.items, found.n, found.cap) = pod.ip;
+	return scope_finish_list(&found, &ctx->arena);
+}
+
 void clients_want(struct access_ctx *ctx)
 {
 	const struct ledger_config *config = &ctx->view->config;
@@ -216,7 +230,7 @@ void clients_want(struct access_ctx *ctx)
 	derive_hub_key(ctx, want->hub.secret_key);
 	want->is_kubernetes = ctx->settings->k8s;
 	if (want->is_kubernetes)
-		want->system_pods = scope_list_cluster(ctx, &system_namespace);
+		want->dns_pods = list_cluster_dns(ctx);
 }
 
 /* ---- information about clients for weftctl */
@@ -271,7 +285,8 @@ bool clients_refuse(struct access_ctx *ctx, const struct flow *flow)
 		return true;
 	if (access_is_of_namespaces(client))
 		return !is_pod_of(ctx, client, to) &&
-		       !(flow->port == DNS_PORT && is_pod_of(ctx, &system_namespace, to));
+		       !(flow->port == DNS_PORT &&
+			 is_cluster_dns(acl_identity_at(ctx->policy->policies, ip_to4(&to))));
 	if (ip_to4(&to) % BLOCK_SIZE != BLOCK_NODE_OFFSET)
 		return false;
 	FOR_EACH_ENTRY (entry, config)

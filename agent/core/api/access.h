@@ -181,9 +181,9 @@ struct want_access {
 	size_t n_clients, n_routes, n_multicasts;
 	const struct want_client *clients;
 	struct address_list client_addresses;
-	/* This is a Kubernetes Node, whose clients may send DNS queries to `system_pods`. */
+	/* This is a Kubernetes Node, whose clients may send DNS queries to `dns_pods`. */
 	bool is_kubernetes;
-	struct address_list system_pods;
+	struct address_list dns_pods;
 	const struct want_access_route *routes;
 	const struct want_multicast *multicasts;
 	struct want_nodes nodes;

@@ -46,7 +46,7 @@ static void allow_dns(struct table_draft *draft, uint8_t len, uint8_t protocol)
 {
 	struct nftnl_rule *rule = table_new_rule(draft);
 
-	match_pods(draft, rule, IP_DADDR, "system", len);
+	match_pods(draft, rule, IP_DADDR, "dns", len);
 	nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, protocol);
 	nftnl_expr_set_u8(nft_load_ct(rule, NFT_CT_PROTO_DST, NFT_REG_1), NFTNL_EXPR_CT_DIR,
 			  IP_CT_DIR_ORIGINAL);
@@ -125,7 +125,7 @@ void hub_kube_add_rules(struct table_draft *draft)
 {
 	const struct want_access *want = draft->pass->want;
 
-	add_sets(draft, "system", want->system_pods);
+	add_sets(draft, "dns", want->dns_pods);
 	for (size_t i = 0; i < want->n_clients; i++)
 		add_destinations(draft, &want->clients[i]);
 	add_hook(draft, "forward", NF_INET_FORWARD);

@@ -36,7 +36,8 @@ def rig(net):
     made = SimpleNamespace(n1=n1, n2=n2, db=net.add_pod(n2, "dev/db", app="db"),
                            web=net.add_pod(n1, "dev/web"), near=net.add_pod(n1, "prod/near"),
                            secrets=net.add_pod(n2, "prod/secrets"),
-                           dns=net.add_pod(n2, "kube-system/dns"))
+                           dns=net.add_pod(n2, "kube-system/dns", **{"k8s-app": "kube-dns"}),
+                           balancer=net.add_pod(n2, "kube-system/svclb"))
     for number, name in enumerate(("laptop", "phone")):
         setattr(made, name, net.sites[2].add_device(net.underlay.add_netns(name), 50 + number))
     for address, backend in ((DNS, made.dns), (DB, made.db), (SECRETS, made.secrets),
@@ -84,7 +85,7 @@ def test_it_reaches_nothing_else(net, rig):
         Dial(laptop, rig.dns, "tcp/9153", DNS), Dial(laptop, net.router, address="9.9.9.9"),
         *(Dial(laptop, node, what, node.overlay_address()) for node in net.nodes
           for what in ("tcp/22", "udp/53")),
-        Dial(rig.near, laptop), Dial(rig.secrets, laptop)])
+        Dial(laptop, rig.balancer, "udp/53"), Dial(rig.near, laptop), Dial(rig.secrets, laptop)])
 
 
 def test_explain_agrees(rig):

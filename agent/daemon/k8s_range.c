@@ -99,8 +99,9 @@ static int check_no_rival(struct agent *agent, struct prefix range, struct err *
 		return 0;
 	return err_refuse(err, EEXIST,
 			  "%s is using the range %s on this node. On k3s, set "
-			  "flannel-backend=none and disable-network-policy, and reboot, as in "
-			  "docs/install/k3s.md. Otherwise follow docs/install/migrate.md",
+			  "flannel-backend=none and disable-network-policy, and reboot the "
+			  "machine, as in docs/install/k3s.md. Otherwise follow "
+			  "docs/install/migrate.md",
 			  rival, RANGE_TEXT(range));
 }
 

@@ -55,7 +55,7 @@ Weft__Local__Fault *fault_draft_complete(struct status_ctx *ctx, struct fault_dr
 		fault.next = expand(ctx, &fault, k8s && row->k8s_hint ? row->k8s_hint : row->hint);
 	ret->code = fault.code;
 	ret->what = fault.what;
-	ret->effect = row->effect ?: "";
+	ret->effect = fault.effect ?: row->effect ?: "";
 	ret->next = fault.next;
 	ret->since_s = fault.since_s;
 	ret->node = fault.node ?: "";

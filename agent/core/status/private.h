@@ -44,6 +44,7 @@ struct fault_draft {
 	enum fault_code code;
 	const char *node, *peer, *detail;
 	const char *what, *next; /* override the description and hint in weft/faults.h */
+	const char *effect;      /* overrides the effect on pods */
 	const char *why;         /* the evidence, which may include pod names */
 	const char *command;     /* a fix to run as root on this node; overrides the hint */
 	bool harmless;           /* report this occurrence as a warning, not as a fault */

@@ -57,8 +57,8 @@ static const char *warn_of_nodes(struct status_ctx *ctx)
 		names = out_text(ctx->out, "%s and %zu more", names, n - K8S_NAMED);
 	return out_text(ctx->out,
 			"Kubernetes lists %zu node%s; no agent is known on: %s; pods there get "
-			"no address: check that Weft's own pod runs there, and that its TCP port "
-			"%u can be reached",
+			"no address: ask with 'kubectl weft status --node NAME', and check that "
+			"TCP port %u can be reached there",
 			total, total == 1 ? "" : "s", names, ctx->settings->port);
 }
 
@@ -138,8 +138,10 @@ static const char *explain_unreached(struct status_ctx *ctx, const struct unreac
 	case NODE_IN_OWN_LAN:
 		break;
 	}
-	return out_text(ctx->out, "The address of %s, %s, lies in a network of %s: %s", to, address,
-			from, cure);
+	return out_text(ctx->out,
+			"The address of %s, %s, lies in a network of %s, which 'ip route' shows "
+			"there. Change that network, or %s",
+			to, address, from, cure);
 }
 
 static const char *warn_of_unreached(struct status_ctx *ctx)

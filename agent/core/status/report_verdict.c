@@ -358,6 +358,10 @@ static struct fault_draft verdict_of_unready(struct status_ctx *ctx,
 		.code = code == FAULT_NO_ADDRESS || code == FAULT_NO_UNDERLAY ? code
 									      : FAULT_NOT_READY,
 		.node = report->name,
+		.effect = ctx->settings->range_is_open
+				  ? "Weft has changed nothing there, and any other pod network "
+				    "works as before"
+				  : NULL,
 		.why = code == FAULT_NO_UNDERLAY ? ctx->node->underlay.text : report->detail,
 		.check = "run 'weftctl doctor'",
 		.since_s = wall_s_of(ctx, ctx->health.since),

@@ -178,15 +178,19 @@ static enum exit_status run_list(const struct call *call)
 	struct table table = { call->arena };
 
 	if (call->json) {
-		json_end(call, JSON_FIELD(JSON_FIELD(cJSON_CreateObject(), status, routes), status,
-					  open_hosts));
-	} else if (status->n_routes + status->n_open_hosts == 0) {
+		cJSON *json = JSON_FIELD(cJSON_CreateObject(), status, routes);
+
+		json_end(call,
+			 JSON_FIELD(JSON_FIELD(json, status, open_hosts), status, node_routes));
+	} else if (status->n_routes + status->n_open_hosts + status->n_node_routes == 0) {
 		show_line("there are no routes; see 'weftctl route add --help'");
 	} else {
 		for (size_t i = 0; i < status->n_routes; i++)
 			add_row(&table, status->routes[i]);
 		for (size_t i = 0; i < status->n_open_hosts; i++)
 			add_host_row(&table, status->open_hosts[i]);
+		for (size_t i = 0; i < status->n_node_routes; i++)
+			add_row(&table, status->node_routes[i]);
 		print_table_end(&table);
 	}
 	return EXIT_OK;
@@ -198,7 +202,8 @@ const struct verb verb_route_list = {
 	.help = "Shows each route, its gateways (VIA) and who may use it (FOR). A gateway is\n"
 		"marked \"down\" if it does not respond, and \"left\" if it is no longer in the\n"
 		"cluster. Every node chooses a gateway independently, and STATE shows the one\n"
-		"that this node uses.\n",
+		"that this node uses. In Kubernetes, the list ends with the Nodes that this node\n"
+		"reaches at their own addresses through the tunnel.\n",
 	.run = run_list,
 };
 

@@ -34,9 +34,10 @@ static uint32_t address_of(const struct access_ctx *ctx, const struct member *me
 
 /* ---- which Nodes need a route */
 
-/* Two nodes of one home, or of homes that a VPN joins, reach each other without Weft. While probes
- * have not shown that, we go by the router. But homes behind one carrier share its address too, and
- * such a pair will have moved to another path. */
+/* Whether the Node's address can be reached without Weft, as within one home or over a VPN. The
+ * probes of the direct path tell, unless the Node has another address than the one that they test.
+ * Until they have a result, two nodes behind NAT count as near, so that no LAN loses its traffic.
+ * Failing all that, two nodes are near if they share a router's public address. */
 static bool is_near(const struct access_ctx *ctx, const struct member *member,
 		    const struct member_body *body)
 {
@@ -69,6 +70,7 @@ static bool find_route(const struct access_ctx *ctx, const struct member *member
 	*ret = (struct want_gateway){ ip_prefix_of_host(address), GATEWAY_ELSEWHERE,
 				      flow_node_address(ctx->policy, &member->uid) };
 	return ret->ip && ip_is_private(&address) &&
+	       !ip_prefix_has(ctx->node->k8s.services.v4, &address) &&
 	       !prefix_has(ctx->settings->range, ip_to4(&address)) && !is_near(ctx, member, &body);
 }
 

@@ -94,6 +94,24 @@ static void list_entries(struct status_ctx *ctx, Weft__Local__Status *report)
 			report->multicast[report->n_multicast++] = multicast_of(ctx, entry);
 }
 
+static void list_node_routes(struct status_ctx *ctx, Weft__Local__Status *report)
+{
+	const struct want_nodes *nodes = &ctx->access->nodes.want;
+
+	report->node_routes = out_list(ctx->out, nodes->n);
+	for (size_t i = 0; i < nodes->n; i++) {
+		const struct uid *node = flow_owner_of(ctx->policy, nodes->items[i].ip);
+		Weft__Local__Route *route = OUT_NEW(ctx->out, route);
+
+		if (!node || nodes->items[i].state != GATEWAY_ELSEWHERE)
+			continue;
+		route->prefix = report_text_ip(ctx, nodes->items[i].prefix.ip);
+		route->scopes = "all";
+		route->through = node_text(ctx, node);
+		report->node_routes[report->n_node_routes++] = route;
+	}
+}
+
 static const char *absence_text(size_t n_dead, size_t n_left)
 {
 	if (n_left == 0)
@@ -136,6 +154,7 @@ void report_access(struct status_ctx *ctx, Weft__Local__Status *report)
 	const struct access_report *kernel = ctx->access->report;
 
 	list_entries(ctx, report);
+	list_node_routes(ctx, report);
 	for (size_t i = 0; i < report->n_routes; i++)
 		add_dead_gateways(ctx, report, report->routes[i]);
 	for (enum access_kind kind = 0; kernel && kind <= ACCESS_MULTICAST; kind++)

@@ -66,6 +66,7 @@ def test_hosts_and_pods_reach_nodes_through_the_tunnel(net):
         wait_hosts_reach(apart(net.nodes[:4]))
         readable.assert_empty()
     lines.wait_well(net.nodes[:4])
+    assert re.search(r"192\.168\.2\.10 .* through n4", net.nodes[0].weftctl("route", "list"))
 
 
 @pytest.mark.parametrize("is_bound", [True, False])
@@ -107,6 +108,16 @@ def test_weft_and_the_kubelet_do_not_use_the_route(net):
         traffic.assert_verdicts([Dial(n2.client, n1, "tcp/6443")])
         with pytest.raises(OSError):
             refused.getpeername()
+
+
+def test_restart_behind_a_changed_port_loses_no_packet(net):
+    """The router of n2 and n3 has had to change the port of one."""
+    n1, n2, n3, *_ = net.nodes
+    for node in n2, n3:
+        with traffic.Stream(n1.client, node.client, rate=400) as stream:
+            node.agent.restart(kill=True)
+            node.agent.wait_status(lambda status: status["uptime_ms"] > 1500, "1.5 s of uptime")
+            stream.assert_no_loss()
 
 
 def test_restart_of_the_agents_loses_no_packet(net):
@@ -151,8 +162,11 @@ def test_node_attracts_no_traffic_for_a_lan(net):
     net.register(n4, "172.31.9.9")
     wait_warning(n1, "n1 to n4", "172.31.9.9, lies in a network of n1")
     assert "172.31.9.9" not in n1.run("ip", "route", "show", "table", "all")
-    net.register(n4)
+    net.register(n4, SERVICE)
     lines.wait_well(net.nodes[:4])
+    assert SERVICE not in n1.weftctl("route", "list")
+    net.register(n4)
+    wait_hosts_reach([(n1, n4)])
 
 
 def test_status_names_the_pairs_of_two_homes_with_one_subnet(net):

@@ -41,6 +41,18 @@ enum path_slot paths_learn_endpoint(struct route_ctx *ctx, struct peer *peer, st
 	return find_endpoint(peer, &at);
 }
 
+/* An agent that has just restarted announces its own port, until it has asked for the router's. If
+ * the path in use works with another port, we stay with that. */
+static bool is_guess(const struct peer *peer, const struct member_body *body)
+{
+	const struct path *path = &peer->paths[SLOT_OUTER];
+	struct ip known = endpoint_ip(&path->wg), announced = endpoint_ip(&body->outer);
+
+	return peer->chosen == SLOT_OUTER && peer->verdict.state != PATH_UNREACHABLE &&
+	       body->behind_nat && body->outer.port == body->wg.key.port &&
+	       ip_eq(&known, &announced);
+}
+
 static void list_direct(struct route_ctx *ctx, struct peer *peer, const struct member_body *body)
 {
 	struct ip outer = endpoint_ip(&body->outer), own = endpoint_ip(&ctx->node->outer);
@@ -58,7 +70,7 @@ static void list_direct(struct route_ctx *ctx, struct peer *peer, const struct m
 	if (!has_nat || nat_is_reserved(ctx, &outer_wg))
 		paths_clear(peer, SLOT_OUTER);
 	/* An agent that restarts while the public node is down cannot learn its outer endpoint. */
-	else if ((outer_wg.ip_len || peer->chosen != SLOT_OUTER) &&
+	else if ((outer_wg.ip_len || peer->chosen != SLOT_OUTER) && !is_guess(peer, body) &&
 		 set_direct(peer, SLOT_OUTER, (struct ip){ 0 }, outer_wg))
 		punch_anew(peer);
 	seen = find_endpoint(peer, &peer->paths[SLOT_SEEN].wg);

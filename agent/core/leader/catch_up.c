@@ -161,6 +161,9 @@ static bool is_awaited(const struct leader_ctx *ctx, size_t position)
 		return false;
 	if (bitmap_test(&ctx->catch_up.shown, position))
 		return false;
+	if (strstr(row->name, LEDGER_REPLACED_MARK) &&
+	    !conns_up_with(&ctx->member->conns, &row->uid))
+		return false; /* the machine was reinstalled, and we wait for it under its new ID */
 	if (replaces_leader && ledger_is_leader(ctx->view, &row->uid))
 		return false; /* the operator has confirmed that the old leader is down */
 	return !k8s_list_held(ctx->node) || k8s_lists(ctx->node, row->name);

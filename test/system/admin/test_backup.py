@@ -96,3 +96,18 @@ def test_operator_ends_the_wait_for_a_node_that_is_gone(cluster):
     new.weftctl("leader", "move", "--force")
     new.agent.wait_ready()
     new.weftctl("forget", "n3", "--yes")
+
+
+def test_reinstalled_machine_is_not_awaited_under_its_old_name(cluster):
+    _, n2, _, _, old = cluster.nodes
+    invitation = old.invitation()
+    cluster.power_off(n2)
+    n2.forget_disk()
+    cluster.power_on(n2)
+    n2.install()
+    n2.enrol(*invitation)
+    assert "n2.old-" in old.weftctl("peers")
+    cluster.power_off(old)
+    new = restore(cluster.add_node(6), cluster.backup)
+    n2.weftctl("join", new.address, "--wait=15")
+    new.agent.wait_ready(30)

@@ -281,7 +281,7 @@ def test_kube_proxy_is_missing_or_has_other_ranges(cluster, node, how):
         load(node, how, rules.format(service=service, cidr=cidr))
 
     node.agent.kill()
-    configure(cluster, node, KUBE="on", INIT="no")
+    configure(cluster, node, KUBE="on", INIT="no", RANGE=RANGE)
     wait_finding(node, "kube-proxy", "no kube-proxy rules")
     write(node, f"{FAKES}/kubectl", '#!/bin/sh\ncase "$*" in\n'
           '*get\\ configmap*) echo "clusterCIDR: 10.244.0.0/16,fd00::/48" ;;\n'

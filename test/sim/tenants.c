@@ -75,9 +75,12 @@ void tenants_delete_pod(struct world *world, struct tenant_pod *pod)
 
 void tenants_rest(struct tenants *tenants)
 {
+	bool has_policies = false;
 	size_t n = 0;
 
 	tenants->states[0] = tenants->states[tenants->n_states - 1];
+	for (size_t i = 0; i < TENANT_POLICIES; i++)
+		has_policies |= tenants->states[0].policies[i].exists;
 	tenants->n_states = 1;
 	for (size_t i = 0; i < WORLD_SMALL; i++) {
 		tenants->nodes[i].telling = 0;
@@ -86,7 +89,9 @@ void tenants_rest(struct tenants *tenants)
 	for (size_t i = 0; i < tenants->n_pods; i++) {
 		struct tenant_pod pod = tenants->pods[i];
 
-		pod.former = 0;
+		/* Without a policy nobody asks for slices, so a node's last one may be old. */
+		if (has_policies)
+			pod.former = 0;
 		pod.states = 1;
 		pod.rested = true;
 		pod.run_lost = false;

@@ -23,7 +23,10 @@ from wefttest.kube.pods import HTTP_PORT
 from wefttest.kube.sample import NAMESPACE
 from wefttest.vm.encrypted import Tcpdump
 
-pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.time_limit(3000)]
+# The guest runs in real time, and needs a core to itself for a quarter of an hour. The release check
+# has lines/test_kube_nodes.py and test_kube_client.py instead.
+pytestmark = [pytest.mark.search("variants"), pytest.mark.exclusive, pytest.mark.story,
+              pytest.mark.time_limit(3000)]
 
 NODES = {"n1": "172.31.0.5", "n2": "192.168.1.10", "n3": "192.168.2.10"}
 INNER = {**NODES, "pc": "192.168.3.10"}
@@ -73,8 +76,7 @@ def write_archives(kube):
     return {"n1": [pause, agnhost, dns], "n2": [pause, agnhost], "n3": [pause, tools]}
 
 
-@pytest.fixture(scope="module", params=[
-    "kubernetes", pytest.param("k3s", marks=pytest.mark.search("variants"))])
+@pytest.fixture(scope="module", params=["kubernetes", "k3s"])
 def kube(request):
     with k3s.Server() if request.param == "k3s" else Kubernetes(0) as made:
         made.elsewhere = NODES

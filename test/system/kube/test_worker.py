@@ -5,6 +5,7 @@ n1 and n2 are the control plane, and n3 is the worker."""
 
 import contextlib
 import json
+import secrets
 
 import pytest
 
@@ -117,9 +118,11 @@ class TestHostileWorker:
         assert_creates_nothing(kube)
 
     def test_cannot_offer_a_ledger_of_its_own(self, kube, weft_kubes):
-        """Before there is a ConfigMap, the worker creates a cluster with the secret."""
+        """Before there is a ConfigMap, the worker creates a cluster with the secret. We create
+        that ourselves, because weft-kube would wait for its agent."""
         n1, n2, n3 = kube.nodes
-        kube.wait("create", "-n", "weft", "secret/weft")
+        kube.kubectl("-n", "weft", "create", "secret", "generic", "weft",
+                     f"--from-literal=secret={secrets.token_hex(32)}")
         keys.provide(n3.root("/var/lib/weft"), creates=True)
         n3.agent.start(n3.write_secret(weft.secret(kube)))
         n3.agent.wait_ready()

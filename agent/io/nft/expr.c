@@ -310,6 +310,48 @@ void nft_match_reverse_path(struct nftnl_rule *rule, bool exists)
 	nft_compare(rule, exists ? NFT_CMP_NEQ : NFT_CMP_EQ, &none, sizeof(none));
 }
 
+void nft_match_local_destination(struct nftnl_rule *rule)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "fib");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_FIB_DREG, NFT_REG_1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_FIB_RESULT, NFT_FIB_RESULT_ADDRTYPE);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_FIB_FLAGS, NFTA_FIB_F_DADDR);
+	nft_compare(rule, NFT_CMP_EQ, &(uint32_t){ RTN_LOCAL }, sizeof(uint32_t));
+}
+
+void nft_match_dports(struct nftnl_rule *rule, uint8_t protocol, uint16_t first, uint16_t last)
+{
+	if (first == last)
+		return nft_match_dport(rule, protocol, first);
+	nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, protocol);
+	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, DPORT, sizeof(first), NFT_REG_1);
+	nft_compare(rule, NFT_CMP_GTE, &(uint16_t){ htons(first) }, sizeof(first));
+	nft_compare(rule, NFT_CMP_LTE, &(uint16_t){ htons(last) }, sizeof(last));
+}
+
+void nft_match_one_in(struct nftnl_rule *rule, uint32_t n)
+{
+	struct nftnl_expr *expr = nft_add_expr(rule, "numgen");
+
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_NG_DREG, NFT_REG_1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_NG_MODULUS, n);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_NG_TYPE, NFT_NG_RANDOM);
+	nft_compare(rule, NFT_CMP_EQ, &(uint32_t){ 0 }, sizeof(uint32_t));
+}
+
+void nft_reject(struct nftnl_rule *rule, uint8_t protocol)
+{
+	bool is_tcp = protocol == IPPROTO_TCP;
+	struct nftnl_expr *expr;
+
+	nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, protocol);
+	expr = nft_add_expr(rule, "reject");
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_REJECT_TYPE,
+			   is_tcp ? NFT_REJECT_TCP_RST : NFT_REJECT_ICMPX_UNREACH);
+	nftnl_expr_set_u8(expr, NFTNL_EXPR_REJECT_CODE, is_tcp ? 0 : NFT_REJECT_ICMPX_PORT_UNREACH);
+}
+
 void nft_match_icmp6(struct nftnl_rule *rule, uint8_t first, uint8_t last)
 {
 	nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, IPPROTO_ICMPV6);

@@ -205,6 +205,13 @@ void nft_set_privileged(struct nftnl_rule *rule);
 void nft_match_ct_bits(struct nftnl_rule *rule, uint32_t key, uint32_t bits, bool any);
 void nft_match_direction(struct nftnl_rule *rule, uint8_t direction);
 void nft_match_dport(struct nftnl_rule *rule, uint8_t protocol, uint16_t port);
+void nft_match_dports(struct nftnl_rule *rule, uint8_t protocol, uint16_t first, uint16_t last);
+/* Matches packets for any address of this host. */
+void nft_match_local_destination(struct nftnl_rule *rule);
+/* Matches one in `n` packets, at random. */
+void nft_match_one_in(struct nftnl_rule *rule, uint32_t n);
+/* Adds a statement that answers as a closed port of this protocol would. */
+void nft_reject(struct nftnl_rule *rule, uint8_t protocol);
 void nft_match_udp_port(struct nftnl_rule *rule, uint32_t field, uint16_t port);
 void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op,
 		      struct ip_prefix prefix);

@@ -247,6 +247,28 @@ bool firewall_hint_open_range(char ret[static HINT_MAX], const struct firewall_h
 	return end_command(&command);
 }
 
+bool firewall_hint_open_pods(char ret[static HINT_MAX], const struct firewall_hint_chain *chain,
+			     const struct firewall_hint_net *range)
+{
+	struct command command;
+
+	if (!begin_command(&command, ret, chain, range))
+		return false;
+	begin_rule(&command);
+	if (chain->tool == HINT_UFW)
+		append_text(&command, " route prepend allow to %s", command.net);
+	else if (chain->tool == HINT_FIREWALLD)
+		append_text(&command,
+			    " --policy=weft --add-rich-rule=\"rule family=ipv%s destination "
+			    "address=%s accept\"",
+			    *command.six ? "6" : "4", command.net);
+	else if (chain->tool == HINT_NFT)
+		append_text(&command, " daddr %s accept", command.net);
+	else
+		append_text(&command, " -d %s -j ACCEPT", command.net);
+	return end_command(&command);
+}
+
 /* Fails for ufw and firewalld, which have no command to add a prerouting rule. */
 bool firewall_hint_open_device(char ret[static HINT_MAX], const struct firewall_hint_chain *chain,
 			       const struct firewall_hint_net *range, const char *device)

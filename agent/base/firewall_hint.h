@@ -58,7 +58,7 @@ bool firewall_hint_is_plain(const char *name);
 bool firewall_hint_net_widen(struct firewall_hint_net *net, const uint8_t *ip, size_t ip_len);
 
 /* Builds a command that allows traffic between this host and `port->peers` on one port. This
- * function and the next two return false and store "" if they cannot build a safe command, for
+ * function and the next three return false and store "" if they cannot build a safe command, for
  * example because the chain's name contains special characters. */
 bool firewall_hint_open_port(char ret[static HINT_MAX], const struct firewall_hint_chain *chain,
 			     const struct firewall_hint_port *port);
@@ -66,6 +66,10 @@ bool firewall_hint_open_port(char ret[static HINT_MAX], const struct firewall_hi
  * Outside hosts still cannot connect to pods. */
 bool firewall_hint_open_range(char ret[static HINT_MAX], const struct firewall_hint_chain *chain,
 			      const struct firewall_hint_net *range);
+/* Builds a command that allows forwarding to the pod range from anywhere, for the visitors of
+ * published ports. Weft's own table still drops those of other ports. */
+bool firewall_hint_open_pods(char ret[static HINT_MAX], const struct firewall_hint_chain *chain,
+			     const struct firewall_hint_net *range);
 /* Builds a command for a prerouting chain, which accepts packets from the pod range that arrive on
  * `device`. If `device` is NULL, it matches the veths of all pods. */
 bool firewall_hint_open_device(char ret[static HINT_MAX], const struct firewall_hint_chain *chain,

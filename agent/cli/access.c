@@ -73,6 +73,73 @@ struct uid access_find_node(const struct call *call, const struct rows *rows, co
 	die(call, EXIT_FAILED, "the cluster has no node '%.80s'; see 'weftctl peers'", name);
 }
 
+const char *access_node_name(const struct rows *rows, const struct uid *uid)
+{
+	for (size_t i = 0; i < rows->n_peers; i++)
+		if (rows->peers[i].status == PEER_ATTACHED && uid_eq(&rows->peers[i].uid, uid))
+			return rows->peers[i].name;
+	return NULL;
+}
+
+void access_read_nodes(const struct call *call, const struct rows *rows, const char *list,
+		       struct access_entry *entry)
+{
+	for (char *rest = arena_strdup(call->arena, list), *name; (name = strsep(&rest, ","));) {
+		struct uid node = access_find_node(call, rows, name);
+
+		if (entry->n_nodes == ACCESS_GATEWAYS_MAX || access_has_node(entry, &node))
+			die(call, EXIT_USAGE, "give at most %d gateways, without duplicates",
+			    ACCESS_GATEWAYS_MAX);
+		entry->nodes[entry->n_nodes++] = node;
+	}
+}
+
+const Weft__Local__QueryNode *access_ask_node(const struct call *call, const char *name,
+					      bool is_here)
+{
+	const Weft__Local__Query *query =
+		client_query_try(call, WEFT__LOCAL__QUERY_ASK__TOPIC__CLIENTS, is_here, NULL);
+
+	for (size_t i = 0; query && i < query->n_nodes; i++)
+		if (query->nodes[i]->answered && strcmp(query->nodes[i]->name, name) == 0)
+			return query->nodes[i];
+	return NULL;
+}
+
+static const char *gateway_remark(const Weft__Local__Gateway *gateway)
+{
+	if (gateway->left)
+		return " (left)";
+	return gateway->down ? " (down)" : "";
+}
+
+const char *access_gateways_text(struct arena *arena, const Weft__Local__Route *route)
+{
+	const char *text = NULL;
+
+	for (size_t i = 0; i < route->n_gateways; i++)
+		text = print_list_add(arena, text, "%s%s", route->gateways[i]->node,
+				      gateway_remark(route->gateways[i]));
+	return text ?: "-";
+}
+
+void access_note_front(const struct rows *before, const struct access_entry *added)
+{
+	const struct access_entry *old = entries_front(before->config);
+
+	if (old && added->n_nodes > 0 &&
+	    (old->n_nodes != added->n_nodes ||
+	     memcmp(old->nodes, added->nodes, old->n_nodes * sizeof(*old->nodes)) != 0))
+		show_sentence("all other exits and published ports now use the same nodes");
+}
+
+void access_note_unrouted(const char *containers)
+{
+	show_error("this does not work for %s, whose default route Weft does not have; see "
+		   "'weftctl status'",
+		   containers);
+}
+
 void access_add(const struct call *call, const struct access_entry *entry)
 {
 	ledger_send(call, &(struct command){ .op = COMMAND_ACCESS, .access = { *entry } });
@@ -126,6 +193,13 @@ void access_print_status(struct arena *arena, const Weft__Local__Status *status)
 	if (clients.n > 0)
 		print_paragraph("clients", "%s",
 				client_query_names_text(TEXT_BUF(NAMES), &clients));
+	for (size_t i = 0; i < status->n_publications; i++) {
+		const Weft__Local__Publication *one = status->publications[i];
+
+		print_paragraph(i ? "" : "published", "%s on %s -> %s", one->ports,
+				*one->route->through ? one->route->through : "no node",
+				*one->why ? "no target" : one->targets);
+	}
 	if (routes)
 		print_paragraph("routes", "%s", routes);
 	if (scopes)

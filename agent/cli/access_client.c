@@ -46,10 +46,7 @@ static const Weft__Local__QueryNode *await_node(const struct call *call,
 	int64_t end_ms = talk_now_ms() + CONFIRM_MS;
 
 	for (;;) {
-		const Weft__Local__QueryNode *node =
-			find_answer(client_query_try(call, WEFT__LOCAL__QUERY_ASK__TOPIC__CLIENTS,
-						     is_here, NULL),
-				    client->node);
+		const Weft__Local__QueryNode *node = access_ask_node(call, client->node, is_here);
 		bool is_served = find_handshake(node, client->address);
 
 		if ((node && (is_served == serves || *node->fault)) || talk_now_ms() > end_ms)
@@ -72,7 +69,7 @@ static const Weft__Local__Client *find_client(const struct call *call)
 
 static struct access_entry read_name(const struct call *call)
 {
-	struct access_entry entry = { ACCESS_CLIENT };
+	struct access_entry entry = { ACCESS_CLIENT, .has_exit = call->exit };
 	struct err err = { 0 };
 
 	if (text_parse_word(call->arg, entry.name, ACCESS_NAME_MAX, TEXT_SMALL "-",
@@ -215,6 +212,9 @@ static const char *format_file(const struct call *call, const struct access_entr
 		if (route->kind == ACCESS_ROUTE && entries_share_scope(route, client))
 			allowed = print_list_add(arena, allowed, "%s",
 						 access_allowed_ips(arena, route->prefix));
+	/* IPv6 too, even if pods have none, so that nothing leaves the laptop another way. */
+	if (client->has_exit)
+		allowed = "0.0.0.0/0, ::/0";
 	if (!dns)
 		dns = hub->has_names ? dns_line(arena, client) : "";
 	return arena_printf(arena,
@@ -316,7 +316,8 @@ static enum exit_status run_add(const struct call *call)
 const struct verb verb_client_add = {
 	.name = "client add",
 	.arg = "NAME",
-	.options = { "network", "namespace", "node", "endpoint", "dns", "public-key", "qr" },
+	.options = { "network", "namespace", "node", "endpoint", "dns", "exit", "public-key",
+		     "qr" },
 	.summary = "give a laptop or phone access over WireGuard",
 	.help = "Adds a client and prints its configuration for wg-quick or the WireGuard app.\n"
 		"Run this on a manager. The client can reach only the containers and routes of\n"
@@ -336,6 +337,8 @@ const struct verb verb_client_add = {
 		"  --dns ADDRESS     With --namespace, the address of the cluster's DNS Service.\n"
 		"                    'kubectl weft' looks it up. The default is the tenth address\n"
 		"                    of the Service range.\n"
+		"  --exit            Also send the client's traffic for the internet through that\n"
+		"                    node.\n"
 		"  --public-key KEY  Use the client's existing public key instead of generating a\n"
 		"                    key pair. You then add the private key to the configuration\n"
 		"                    yourself.\n"

@@ -35,20 +35,6 @@ static struct access_entry read_host(const struct call *call, const struct rows 
 				      .nodes = { access_find_node(call, rows, call->arg) } };
 }
 
-static void read_gateways(const struct call *call, const struct rows *rows,
-			  struct access_entry *route)
-{
-	for (char *rest = arena_strdup(call->arena, call->args[2]), *name;
-	     (name = strsep(&rest, ","));) {
-		struct uid node = access_find_node(call, rows, name);
-
-		if (route->n_nodes == ACCESS_GATEWAYS_MAX || access_has_node(route, &node))
-			die(call, EXIT_USAGE, "give at most %d gateways, without duplicates",
-			    ACCESS_GATEWAYS_MAX);
-		route->nodes[route->n_nodes++] = node;
-	}
-}
-
 /* A WireGuard client tunnels only the prefixes in its own AllowedIPs, which we cannot change
  * remotely. Tell the user which clients have gained access to this route, and so need the prefix
  * added by hand. */
@@ -95,11 +81,48 @@ static enum exit_status open_host(const struct call *call)
 	return EXIT_OK;
 }
 
+static bool names_internet(const struct call *call)
+{
+	return strcmp(call->arg, "default") == 0 || strcmp(call->arg, "0.0.0.0/0") == 0 ||
+	       strcmp(call->arg, "::/0") == 0;
+}
+
+static enum exit_status add_exit(const struct call *call)
+{
+	struct access_entry exit = { ACCESS_EXIT };
+	const Weft__Local__Status *status;
+	struct rows rows;
+
+	if (call->args[1] && (!call->args[2] || strcmp(call->args[1], "via") != 0))
+		die(call, EXIT_USAGE, "usage: weftctl route add default via NODES --network NAME");
+	access_read_scopes(call, &exit);
+	rows = ledger_fetch(call);
+	if (call->args[1])
+		access_read_nodes(call, &rows, call->args[2], &exit);
+	access_add(call, &exit);
+	if (call->json) {
+		json_end(call, json_with("added", call->arg));
+		return EXIT_OK;
+	}
+	status = client_ask_status(call, WITH_CONTAINERS);
+	for (size_t i = 0; i < status->n_routes; i++)
+		if (strcmp(status->routes[i]->prefix, "default") == 0)
+			show_sentence("%s now reaches the internet through %s", exit.scopes,
+				      status->routes[i]->gateways[0]->node);
+	access_note_front(&rows, &exit);
+	if (*status->unrouted)
+		access_note_unrouted(status->unrouted);
+	access_note_empty_networks(call, &exit);
+	return EXIT_OK;
+}
+
 static enum exit_status run_add(const struct call *call)
 {
 	struct access_entry route;
 	struct rows rows;
 
+	if (names_internet(call))
+		return add_exit(call);
 	if (names_host(call))
 		return open_host(call);
 	route = read_prefix(call);
@@ -107,7 +130,7 @@ static enum exit_status run_add(const struct call *call)
 		die(call, EXIT_USAGE, "usage: weftctl route add PREFIX via NODES --network NAME");
 	access_read_scopes(call, &route);
 	rows = ledger_fetch(call);
-	read_gateways(call, &rows, &route);
+	access_read_nodes(call, &rows, call->args[2], &route);
 	if (route.prefix.ip.len == 16 && !*client_ask_status(call, 0)->range6)
 		die(call, EXIT_FAILED, "pods have no IPv6 here: set WEFT_FAMILIES=v4,v6 first");
 	access_add(call, &route);
@@ -126,38 +149,28 @@ const struct verb verb_route_add = {
 	.name = "route add",
 	.arg = "NODE|PREFIX [via NODES]",
 	.options = { "network", "namespace" },
-	.summary = "let containers and clients reach a host or its LAN",
+	.summary = "give containers a way to a host, a LAN or an exit",
 	.help = "'route add NODE' opens the services of that host, such as SSH, which containers\n"
 		"on other nodes and clients cannot otherwise reach.\n\n"
 		"'route add PREFIX via NODES' routes traffic for PREFIX through a gateway node.\n"
 		"NODES is a comma-separated list of up to four gateways, and the first one that\n"
 		"responds is used. The gateway masquerades the traffic, so hosts on the LAN see\n"
 		"the gateway's own address.\n\n"
+		"'route add default via NODES' adds an exit: all traffic for the internet leaves\n"
+		"from that node, or not at all. Exits and published ports share their NODES.\n\n"
 		"Run this on a manager. Use at least one of the options below to say who may use\n"
 		"the route. Both accept a comma-separated list. An existing route for the same\n"
-		"host or prefix is replaced.\n\n"
+		"host or prefix is replaced, but an exit keeps the networks that it has.\n\n"
 		"Options:\n"
 		"  --network NAME  Allow the containers and clients of this network.\n"
 		"  --namespace NS  Allow the pods of this Kubernetes namespace.\n",
 	.run = run_add,
 };
 
-static const char *gateway_remark(const Weft__Local__Gateway *gateway)
-{
-	if (gateway->left)
-		return " (left)";
-	return gateway->down ? " (down)" : "";
-}
-
 static void add_row(struct table *table, const Weft__Local__Route *route)
 {
-	const char *via = NULL;
-
-	for (size_t i = 0; i < route->n_gateways; i++)
-		via = print_list_add(table->arena, via, "%s%s", route->gateways[i]->node,
-				     gateway_remark(route->gateways[i]));
 	print_table_cell(table, "TO", "%s", route->prefix);
-	print_table_cell(table, "VIA", "%s", via ?: "-");
+	print_table_cell(table, "VIA", "%s", access_gateways_text(table->arena, route));
 	print_table_cell(table, "FOR", "%s", route->scopes);
 	print_table_cell(table, "STATE", "%s%s", *route->through ? "through " : "no gateway",
 			 route->through)
@@ -225,11 +238,19 @@ static struct access_entry find_open_host(const struct call *call)
 
 static enum exit_status run_remove(const struct call *call)
 {
-	struct access_entry route = names_host(call) ? find_open_host(call) : read_prefix(call);
+	struct access_entry route = { ACCESS_EXIT };
 
+	if (!names_internet(call))
+		route = names_host(call) ? find_open_host(call) : read_prefix(call);
+	if ((call->networks.n > 0 || call->ns) && route.kind != ACCESS_EXIT)
+		die(call, EXIT_USAGE, "only 'route remove default' takes a network or namespace");
+	if (call->networks.n > 0 || call->ns)
+		access_read_scopes(call, &route);
 	access_remove(call, &route);
 	if (call->json)
 		json_end(call, json_with("removed", call->arg));
+	else if (route.kind == ACCESS_EXIT)
+		show_line("the exit is removed%s%s", *route.scopes ? " for " : "", route.scopes);
 	else
 		show_line("the route to %s is removed", call->arg);
 	return EXIT_OK;
@@ -238,9 +259,14 @@ static enum exit_status run_remove(const struct call *call)
 const struct verb verb_route_remove = {
 	.name = "route remove",
 	.arg = "NODE|PREFIX",
+	.options = { "network", "namespace" },
 	.summary = "remove a route",
 	.help = "Removes a route that was created with 'weftctl route add'. Run this on a\n"
 		"manager. Afterwards, the host NODE is closed again, or traffic for PREFIX leaves\n"
-		"through the sender's own node, like any other external traffic.\n",
+		"through the sender's own node, like any other external traffic.\n\n"
+		"'route remove default' removes the exit of all networks, or of those given.\n\n"
+		"Options:\n"
+		"  --network NAME  With 'default', only this network.\n"
+		"  --namespace NS  With 'default', only this Kubernetes namespace.\n",
 	.run = run_remove,
 };

@@ -78,7 +78,7 @@ struct call {
 	unsigned wait_s, since_s; /* --wait and --since; since_s is UINT_MAX if not given */
 	unsigned ttl_s;           /* a join token's lifetime, or TTL_FOREVER */
 	bool help, version, json, yes, manager, all, pods, verbose, pod_names, force, watch;
-	bool fix, prune, file, qr;
+	bool fix, prune, file, qr, exit;
 	struct outcome_text {
 		bool json_is_due; /* the user has asked for JSON, and none is printed yet */
 		const char *code; /* the last failure's error code for -o json, such as "usage" */
@@ -132,7 +132,10 @@ struct verb {
 	X(flows) \
 	X(policy_learn) \
 	X(policy_try) \
-	X(client_add, "Laptops, LANs and multicast") \
+	X(publish, "Public ports, laptops, LANs and multicast") \
+	X(publish_list) \
+	X(publish_remove, .destroys = true) \
+	X(client_add) \
 	X(client_list) \
 	X(client_remove, .destroys = true) \
 	X(route_add) \
@@ -321,6 +324,18 @@ void ledger_print_access(const struct ledger_config *config, const char *heading
 void access_read_scopes(const struct call *call, struct access_entry *entry);
 void access_note_empty_networks(const struct call *call, const struct access_entry *entry);
 struct uid access_find_node(const struct call *call, const struct rows *rows, const char *name);
+/* Returns NULL if the node is not in the cluster. */
+const char *access_node_name(const struct rows *rows, const struct uid *uid);
+/* Reads a comma-separated list of nodes into the entry. */
+void access_read_nodes(const struct call *call, const struct rows *rows, const char *list,
+		       struct access_entry *entry);
+/* Asks a node about its clients and published ports. Returns NULL if it does not answer. */
+const Weft__Local__QueryNode *access_ask_node(const struct call *call, const char *name,
+					      bool is_here);
+const char *access_gateways_text(struct arena *arena, const Weft__Local__Route *route);
+/* Says so if the entry has changed the nodes of earlier exits and published ports. */
+void access_note_front(const struct rows *before, const struct access_entry *added);
+void access_note_unrouted(const char *containers);
 void access_add(const struct call *call, const struct access_entry *entry);
 void access_remove(const struct call *call, const struct access_entry *entry);
 /* Formats a route's prefix for the AllowedIPs line of a client's configuration. */

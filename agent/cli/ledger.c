@@ -56,6 +56,11 @@ void ledger_print_access(const struct ledger_config *config, const char *heading
 				   entry->scopes);
 		else if (entry->kind == ACCESS_HOST)
 			print_line(stderr, "  route to a host for %s", entry->scopes);
+		else if (entry->kind == ACCESS_EXIT)
+			print_line(stderr, "  exit for %s", entry->scopes);
+		else if (entry->kind == ACCESS_PORTS)
+			print_line(stderr, "  published ports of %s in %s", entry->target,
+				   entry->scopes);
 		else
 			print_line(stderr, "  multicast for %s", entry->scopes);
 	}

@@ -104,6 +104,8 @@ static const struct cli_option options[] = {
 	  "where the client reaches the node, as HOST or HOST:PORT" },
 	{ "dns", 0, "ADDRESS", STORED(TEXT, dns), "the address of the cluster's DNS Service" },
 	{ "public-key", 0, "KEY", STORED(TEXT, public_key), "use the client's existing key" },
+	{ "exit", 0, NULL, STORED(FLAG, exit),
+	  "the client also reaches the internet through its node" },
 	{ "qr", 0, NULL, STORED(FLAG, qr), "print a QR code for the app on a phone" },
 	{ "namespace", 0, "NS", STORED(TEXT, ns), "a Kubernetes or policy namespace" },
 	{ "verdict", 0, "WORD", STORED(TEXT, verdict), "allowed, refused or unanswered" },

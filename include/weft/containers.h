@@ -23,8 +23,9 @@
 #define RESOLVER_LINKS  "links"  /* the container uses --link */
 /* A prefix for the ID of each network of another driver that the container is on. The value is the
  * container's address there, if it has one yet. */
-#define LABEL_BRIDGE "weft/bridge-"
-#define LABEL_ALIAS  "alias.weft/" /* prefix for a container's DNS alias on this network */
+#define LABEL_BRIDGE  "weft/bridge-"
+#define LABEL_GATEWAY "weft/other-gateway" /* one of those has its default route */
+#define LABEL_ALIAS   "alias.weft/"        /* prefix for a container's DNS alias on this network */
 
 /* ---- The agent derives these labels from all of a container's interfaces. */
 

@@ -354,7 +354,18 @@ enum fault_level {
 	X(FAULT_NODE_ADDRESS, "node-address", IS_WARNING, \
 	  "some Nodes cannot reach each other at their own addresses", \
 	  "pods reach pods, but kubectl logs, metrics and hostNetwork pods may fail", \
-	  "give each home a different subnet in its router, and reboot its Nodes")
+	  "give each home a different subnet in its router, and reboot its Nodes") \
+	X(FAULT_NO_TARGET, "no-target", IS_WARNING, "published port {detail} has no target", \
+	  "its visitors are refused", \
+	  "start the container, or close the port with 'weftctl publish remove'") \
+	X(FAULT_UNROUTED, "unrouted", IS_NODE, "Weft does not have the default route of {detail}", \
+	  "such a container gets no visitors from a published port, and does not use an exit", \
+	  "put it on a Weft network that is not internal, and make its other networks internal, " \
+	  "as in docs/guides/existing-application.md") \
+	X(FAULT_PUBLISHED_TAKEN, "published-taken", IS_NODE, \
+	  "{node} cannot publish port {detail}, which something else is using", \
+	  "visitors of that port do not reach its target", \
+	  "stop that program, which 'ss -lntup' shows, or publish another port")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

@@ -32,6 +32,8 @@ void access_done(struct access_ctx *ctx)
 	free(ctx->report);
 	free(ctx->gateways);
 	free(ctx->nodes.routes);
+	free(ctx->front.internet);
+	free(ctx->front.watched);
 }
 
 void access_reported(struct access_ctx *ctx, const struct access_report *report)
@@ -75,6 +77,8 @@ static void build_want(struct access_ctx *ctx, bool is_complete)
 	routes_want(ctx);
 	hosts_want(ctx);
 	multicast_want(ctx);
+	front_want(ctx);
+	ports_want(ctx);
 	ctx->local_version = local_version_of(ctx);
 	ctx->remote_version = names_version(ctx->policy);
 	ctx->built_at = ctx->out->now;
@@ -94,7 +98,7 @@ void access_run(struct access_ctx *ctx)
 {
 	const struct pods *pods = &ctx->ipam->pods;
 	const struct want_nodes *nodes = &ctx->nodes.want;
-	bool has_new_nodes = may_work(ctx) && nodes_run(ctx), is_complete;
+	bool has_new_nodes = may_work(ctx) && nodes_run(ctx), has_new_front, is_complete;
 
 	if (!has_work(ctx) && !has_new_nodes)
 		return;
@@ -104,8 +108,9 @@ void access_run(struct access_ctx *ctx)
 		      (names_are_relearnt(ctx->policy) && !nodes->is_partial);
 	clients_run(ctx);
 	multicast_run(ctx);
-	if (routes_run(ctx) || has_new_nodes || ctx->local_version != local_version_of(ctx) ||
-	    is_complete != ctx->want.is_complete ||
+	has_new_front = front_run(ctx);
+	if (routes_run(ctx) || has_new_nodes || has_new_front || ports_run(ctx) ||
+	    ctx->local_version != local_version_of(ctx) || is_complete != ctx->want.is_complete ||
 	    instant_reached(ctx->out->now, remote_change_due(ctx)))
 		build_want(ctx, is_complete);
 	ctx->is_idle = ctx->view->config.n_access == 0 && !ctx->has_new_groups &&

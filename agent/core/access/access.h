@@ -9,6 +9,8 @@
  *   routes.c     chooses the gateway of each route, and lists the pods that may use it
  *   hosts.c      the routes that lead to a host itself
  *   nodes.c      the routes to the addresses of Kubernetes Nodes, where NAT is in between
+ *   front.c      chooses the public node of exits and published ports, and lists an exit's pods
+ *   ports.c      finds the targets of published ports
  *   multicast.c  follows which pods have joined which groups
  *   scope.c      says whether a pod is in a network or a namespace
  *
@@ -32,6 +34,23 @@ struct node_routes {
 	struct ip own_ip;
 	size_t unreached_len;
 	uint8_t unreached[UNREACHED_MAX * UNREACHED_LEN];
+};
+
+/* The states of a gateway, ordered from worst to best. */
+enum gateway_health { GATEWAY_DEAD, GATEWAY_JUST_SILENT, GATEWAY_UNTESTED, GATEWAY_ANSWERS };
+
+/* Its arrays are on the heap. */
+struct front {
+	struct want_gateway chosen;
+	uint64_t version; /* of the ledger's configuration, when `internet` was built */
+	size_t n, cap;
+	struct want_gateway *internet;
+	/* On a front node: the nodes of all targets, as they were when `want` was built. */
+	size_t n_watched, cap_watched;
+	struct watched_node {
+		struct uid uid;
+		enum gateway_health health;
+	} * watched;
 };
 
 struct access_ctx {
@@ -67,6 +86,7 @@ struct access_ctx {
 	 * routes. The array is freed with this struct. */
 	struct want_gateway *gateways;
 	struct node_routes nodes;
+	struct front front;
 	struct instant announce_at; /* the earliest time to announce changed multicast groups */
 	bool has_new_groups;
 };
@@ -127,6 +147,31 @@ struct unreached_node {
 
 /* Lists what all nodes have announced, up to `max` pairs. Returns how many there are in all. */
 size_t nodes_list_unreached(struct access_ctx *ctx, struct unreached_node *ret, size_t max);
+
+/* ---- front.c: the node that lends its address */
+
+/* These two return NULL if there is none. */
+const struct uid *front_node(const struct access_ctx *ctx);
+const struct access_entry *front_exit(const struct access_ctx *ctx);
+bool front_is_internet(const struct access_ctx *ctx, const struct ip *ip);
+/* Whether the container's packets for the internet do not pass Weft, if it can send any. */
+bool front_lacks_route(const struct held_identity *identity);
+
+/* ---- ports.c: the targets of published ports */
+
+bool ports_is_target(const struct access_entry *entry, const struct named_pod *pod);
+bool ports_is_down(const struct access_ctx *ctx, const struct named_pod *pod);
+/* If the flow comes from the internet and leads to a target's published port, returns the port
+ * that the visitor has dialled. Otherwise returns 0. */
+uint16_t ports_of_flow(const struct access_ctx *ctx, const struct flow *flow);
+/* Answers a cluster-wide query with the ports that this node has opened. */
+void ports_describe(struct access_ctx *ctx, struct query_facts *ret);
+
+/* ---- scope.c: which pods belong to a scope */
+
+/* Whether the pod's container belongs to any of the networks or namespaces in the comma-separated
+ * list `scopes`. */
+bool scope_has_container(const char *scopes, const struct held_identity *identity);
 
 /* ---- multicast.c: group membership */
 

@@ -176,7 +176,9 @@ static struct want_client want_client(struct access_ctx *ctx, const struct acces
 {
 	const struct ledger_config *config = &ctx->view->config;
 	struct ip_prefix *routes = arena_array(&ctx->arena, 2 * config->n_access, sizeof(*routes));
-	struct want_client want = { .ip = pod->ip, .key = client->key, .routes = routes };
+	struct want_client want = {
+		.ip = pod->ip, .key = client->key, .routes = routes, .has_exit = client->has_exit
+	};
 
 	memcpy(want.host_if, pod->host_if, sizeof(want.host_if));
 	FOR_EACH_ENTRY (entry, config) {
@@ -282,7 +284,7 @@ bool clients_refuse(struct access_ctx *ctx, const struct flow *flow)
 		if (ip_prefix_has(entry->prefix, &flow->to) && entries_share_scope(entry, client))
 			return false;
 	if (!prefix_has(config->range, ip_to4(&to)))
-		return true;
+		return !client->has_exit || !front_is_internet(ctx, &flow->to);
 	if (access_is_of_namespaces(client))
 		return !is_pod_of(ctx, client, to) &&
 		       !(flow->port == DNS_PORT &&

@@ -14,15 +14,13 @@ enum { ACCESS_PAUSE_MS = 100 };
 
 /* ---- scope.c: which pods belong to a scope */
 
-/* Whether the pod's container belongs to any of the networks or namespaces in the comma-separated
- * list `scopes`. */
-bool scope_has_container(const char *scopes, const struct held_identity *identity);
 /* Whether the pod itself is in the scope. Each of a container's interfaces is a separate pod, and
  * unlike scope_has_container(), this ignores the networks of the other interfaces. */
 bool scope_has_interface(const char *scope, const struct held_identity *identity);
 /* Whether the pod may use a route or an open host. Its identity may be unknown (NULL). */
 bool scope_may_use(const struct access_entry *route, const struct held_identity *identity);
-/* Lists the pods of all nodes that may. */
+/* These list the pods that may, of this node or of all. */
+struct address_list scope_list_local(struct access_ctx *ctx, const struct access_entry *route);
 struct address_list scope_list_cluster(struct access_ctx *ctx, const struct access_entry *route);
 /* Returns a local pod's identity, or NULL if the identity is unknown or the pod has no veth. */
 const struct held_identity *scope_identity_of(const struct access_ctx *ctx, const struct pod *pod);
@@ -43,6 +41,15 @@ void clients_want(struct access_ctx *ctx);
 /* Chooses a gateway node for each route. Returns true if any choice has changed. */
 bool routes_run(struct access_ctx *ctx);
 void routes_want(struct access_ctx *ctx);
+enum gateway_health routes_health_of(const struct access_ctx *ctx, const struct uid *gateway);
+bool routes_is_too_early(const struct access_ctx *ctx, const struct access_entry *route);
+
+/* Each returns true if ctx->want is out of date. */
+bool front_run(struct access_ctx *ctx);
+bool ports_run(struct access_ctx *ctx);
+/* Call these in this order, after the clients and multicast. */
+void front_want(struct access_ctx *ctx);
+void ports_want(struct access_ctx *ctx);
 
 /* Reviews the routes to Nodes from time to time. Returns true if they have changed. */
 bool nodes_run(struct access_ctx *ctx);

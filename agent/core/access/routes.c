@@ -16,9 +16,6 @@ enum {
 	RESTART_MS = 15000,
 };
 
-/* The states of a gateway, ordered from worst to best. */
-enum gateway_health { GATEWAY_DEAD, GATEWAY_JUST_SILENT, GATEWAY_UNTESTED, GATEWAY_ANSWERS };
-
 static int64_t ms_since(const struct access_ctx *ctx, struct instant then)
 {
 	return instant_diff_ms(ctx->out->now, then);
@@ -29,7 +26,7 @@ static bool is_starting(const struct access_ctx *ctx)
 	return ms_since(ctx, ctx->node->started_at) < FIRST_VERDICTS_MS;
 }
 
-static enum gateway_health health_of(const struct access_ctx *ctx, const struct uid *gateway)
+enum gateway_health routes_health_of(const struct access_ctx *ctx, const struct uid *gateway)
 {
 	const struct member *member = members_by_uid(&ctx->route->member->members, gateway);
 	const struct path_verdict *path = verdict_find(ctx->route, gateway);
@@ -53,7 +50,7 @@ static enum gateway_health health_of(const struct access_ctx *ctx, const struct 
 
 bool routes_gateway_is_down(const struct access_ctx *ctx, const struct uid *gateway)
 {
-	return health_of(ctx, gateway) < GATEWAY_UNTESTED;
+	return routes_health_of(ctx, gateway) < GATEWAY_UNTESTED;
 }
 
 /* Chooses the healthiest gateway, or the first listed among equals. A node that is itself one of
@@ -65,10 +62,12 @@ const struct uid *routes_gateway(const struct access_ctx *ctx, const struct acce
 	enum gateway_health best = GATEWAY_DEAD;
 	const struct uid *chosen = NULL;
 
+	if (access_uses_front(route))
+		return front_node(ctx);
 	if (access_has_node(route, from))
 		return from;
 	for (size_t i = 0; i < route->n_nodes; i++) {
-		enum gateway_health health = health_of(ctx, &route->nodes[i]);
+		enum gateway_health health = routes_health_of(ctx, &route->nodes[i]);
 
 		if (health > best) {
 			best = health;
@@ -81,10 +80,10 @@ const struct uid *routes_gateway(const struct access_ctx *ctx, const struct acce
 /* Returns true if the agent has just started, and the first gateway in the route's list that is not
  * known to be down has yet to answer a probe. Choosing now could move traffic to a backup gateway
  * merely because it answered sooner, so the kernel's existing route is kept. */
-static bool is_too_early(const struct access_ctx *ctx, const struct access_entry *route)
+bool routes_is_too_early(const struct access_ctx *ctx, const struct access_entry *route)
 {
 	for (size_t i = 0; is_starting(ctx) && i < route->n_nodes; i++) {
-		enum gateway_health health = health_of(ctx, &route->nodes[i]);
+		enum gateway_health health = routes_health_of(ctx, &route->nodes[i]);
 
 		if (health >= GATEWAY_UNTESTED)
 			return health == GATEWAY_UNTESTED;
@@ -100,7 +99,7 @@ static struct want_gateway choose_gateway(const struct access_ctx *ctx,
 
 	if (gateway == &ctx->settings->uid)
 		want.state = GATEWAY_HERE;
-	else if (is_too_early(ctx, route))
+	else if (routes_is_too_early(ctx, route))
 		want.state = GATEWAY_UNDECIDED;
 	else if (gateway && (want.ip = flow_node_address(ctx->policy, gateway)))
 		want.state = GATEWAY_ELSEWHERE;
@@ -166,9 +165,11 @@ bool routes_run(struct access_ctx *ctx)
 const struct access_entry *routes_of_flow(const struct access_ctx *ctx, const struct flow *flow)
 {
 	struct ip from = flow_end_twin(ctx->policy, &flow->from, 4);
+	bool is_client = entries_client_at(&ctx->view->config, ip_to4(&from));
 
 	FOR_EACH_ENTRY (entry, &ctx->view->config)
-		if (entry->kind == ACCESS_ROUTE && ip_prefix_has(entry->prefix, &flow->to) &&
+		if ((entry->kind == ACCESS_EXIT ? !is_client && front_is_internet(ctx, &flow->to)
+						: ip_prefix_has(entry->prefix, &flow->to)) &&
 		    scope_may_use(entry, acl_identity_at(ctx->policy->policies, ip_to4(&from))))
 			return entry;
 	return NULL;
@@ -176,15 +177,8 @@ const struct access_entry *routes_of_flow(const struct access_ctx *ctx, const st
 
 static struct address_list list_pods(struct access_ctx *ctx, const struct access_entry *route)
 {
-	const struct pods *local = &ctx->ipam->pods;
-	struct scope_addresses found = { 0 };
-
-	if (access_has_node(route, &ctx->settings->uid))
-		return scope_list_cluster(ctx, route);
-	for (size_t i = 0; i < local->n; i++)
-		if (scope_may_use(route, scope_identity_of(ctx, local->items[i])))
-			*VEC_PUSH(found.items, found.n, found.cap) = local->items[i]->ip;
-	return scope_finish_list(&found, &ctx->arena);
+	return access_has_node(route, &ctx->settings->uid) ? scope_list_cluster(ctx, route)
+							   : scope_list_local(ctx, route);
 }
 
 void routes_want(struct access_ctx *ctx)

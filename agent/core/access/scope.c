@@ -36,6 +36,17 @@ bool scope_may_use(const struct access_entry *route, const struct held_identity 
 	       scope_has_container(route->scopes, identity);
 }
 
+struct address_list scope_list_local(struct access_ctx *ctx, const struct access_entry *route)
+{
+	const struct pods *local = &ctx->ipam->pods;
+	struct scope_addresses found = { 0 };
+
+	for (size_t i = 0; i < local->n; i++)
+		if (scope_may_use(route, scope_identity_of(ctx, local->items[i])))
+			*VEC_PUSH(found.items, found.n, found.cap) = local->items[i]->ip;
+	return scope_finish_list(&found, &ctx->arena);
+}
+
 struct address_list scope_list_cluster(struct access_ctx *ctx, const struct access_entry *route)
 {
 	struct scope_addresses found = { 0 };

@@ -7,13 +7,18 @@
  * Each feature applies to a scope. The want_* structs describe the desired state of this node's
  * kernel.
  */
+#include "base/vec.h"
 #include "core/api/transport.h"
+#include "weft/containers.h"
 
 enum {
 	ACCESS_ENTRIES_MAX = 128,
 	ACCESS_NAME_MAX = 63,
 	ACCESS_GATEWAYS_MAX = 4,
 	NODE_ROUTES_MAX = 256,
+	PORT_RANGES_MAX = 32,    /* for one target */
+	SHIFTED_PORTS_MAX = 100, /* in a range that leads to other ports */
+	TARGETS_MAX = 32,        /* that share a port's visitors */
 	POD_GROUPS_MAX = 32,
 	/* 1280 bytes, the minimum for IPv6. We cannot know the MTU of the networks that a laptop
 	 * will visit, so we use the smallest value possible. */
@@ -29,18 +34,45 @@ enum { MARK_TO_GATEWAY = 0x57, MARK_AT_GATEWAY = 0x58 };
  * kube-proxy's bit must survive. 0x59 belongs to the fast path. */
 enum { MARK_TO_NODE = 0x5a, MARK_TO_NODE_BITS = 0xff };
 
+/* The conntrack labels of flows through the front node. 118 and 119 belong to the fast path. */
+enum { CT_LABEL_EXIT = 116, CT_LABEL_VISIT = 117 };
+
 /* ---- the entries that the ledger stores */
 
 /* The feature that a ledger entry configures. The numbers are sent between nodes, so they must not
  * change. */
-enum access_kind { ACCESS_CLIENT, ACCESS_ROUTE, ACCESS_MULTICAST, ACCESS_HOST };
+enum access_kind {
+	ACCESS_CLIENT,
+	ACCESS_ROUTE,
+	ACCESS_MULTICAST,
+	ACCESS_HOST,
+	ACCESS_EXIT,
+	ACCESS_PORTS,
+};
+
+/* Published ports. `first` leads to the target's port `to`, and the others follow in order. */
+struct port_range {
+	uint8_t protocol;
+	uint16_t first, last, to;
+};
+
+static inline bool port_range_has(struct port_range ports, uint8_t protocol, uint16_t port)
+{
+	return ports.protocol == protocol && ports.first <= port && port <= ports.last;
+}
+
+static inline bool port_ranges_overlap(struct port_range a, struct port_range b)
+{
+	return a.protocol == b.protocol && a.first <= b.last && b.first <= a.last;
+}
 
 /* A scope is a set of pods. It is written either as the name of a network, or as this prefix
  * followed by the name of a namespace. */
 #define SCOPE_NAMESPACE "namespace/"
 
-/* One client, route, multicast setting or open host. A client is identified by its name, a route by
- * its prefix, a multicast entry by its scope, and an open host by its node. */
+/* One entry. A client is identified by its name, a route by its prefix, a multicast entry by its
+ * scope, an open host by its node, and published ports by their target and scope. There is at most
+ * one exit. */
 struct access_entry {
 	enum access_kind kind;
 	char scopes[NAME_LEN_MAX + 1]; /* a comma-separated list of scopes */
@@ -50,7 +82,12 @@ struct access_entry {
 	struct wg_pk key;                      /* a client's WireGuard public key */
 	uint32_t address;                      /* a client's address, chosen by the leader */
 	struct ip_prefix prefix;               /* a route's destination */
-	uint16_t vni; /* a multicast scope's VXLAN id, chosen by the leader */
+	uint16_t vni;  /* a multicast scope's VXLAN id, chosen by the leader */
+	bool has_exit; /* a client may reach the internet through its node */
+	/* Published ports lead to the pods with this name, or with these KEY=VALUE labels. */
+	char target[NAME_LEN_MAX + 1];
+	size_t n_ports;
+	struct port_range ports[PORT_RANGES_MAX];
 };
 
 struct access_change {
@@ -76,6 +113,18 @@ static inline bool access_is_of_namespaces(const struct access_entry *client)
 	return strncmp(client->scopes, SCOPE_NAMESPACE, strlen(SCOPE_NAMESPACE)) == 0;
 }
 
+static inline bool access_uses_front(const struct access_entry *entry)
+{
+	return entry->kind == ACCESS_EXIT || entry->kind == ACCESS_PORTS;
+}
+
+/* The source address that a target sees if its visitor has none that it could use. The one of IPv6
+ * is from the prefix of RFC 9780, which is never routed. */
+static inline struct ip access_visitor(uint8_t len)
+{
+	return len == 4 ? ip_from4(WEFT_VISITOR) : (struct ip){ { 1, [7] = 1, [15] = 1 }, 16 };
+}
+
 static inline bool access_has_node(const struct access_entry *entry, const struct uid *uid)
 {
 	for (size_t i = 0; i < entry->n_nodes; i++)
@@ -98,6 +147,18 @@ struct address_list {
 	const uint32_t *items; /* IPv4 addresses in ascending order */
 };
 
+static inline bool address_list_has(struct address_list list, uint32_t address)
+{
+	size_t at = VEC_LOWER_BOUND(list.n, i, list.items[i] < address);
+
+	return at < list.n && list.items[at] == address;
+}
+
+struct prefix_list {
+	size_t n;
+	const struct ip_prefix *items;
+};
+
 struct want_client {
 	char host_if[IFNAME_LEN_MAX + 1];
 	uint32_t ip;
@@ -105,6 +166,7 @@ struct want_client {
 	size_t n_routes;
 	const struct ip_prefix *routes; /* the subnets and open hosts that this client may reach */
 	struct address_list pods;       /* on a Kubernetes Node: the pods of its namespaces */
+	bool has_exit;
 };
 
 enum gateway_state {
@@ -139,6 +201,34 @@ struct want_access_route {
 	/* The pods that may use this route. A gateway checks the source of every packet that it
 	 * forwards, so it lists the pods of all nodes. Other nodes list only their own. */
 	struct address_list pods;
+};
+
+struct want_publication {
+	uint32_t id; /* derived from the target and its scope */
+	size_t n_ports;
+	struct port_range ports[PORT_RANGES_MAX];
+	struct address_list local; /* the targets on this node */
+	/* On a front node: the targets of new flows, and those that keep the flows they have. */
+	struct address_list chosen, kept;
+};
+
+/* Exits and published ports. */
+struct want_front {
+	bool has_entries;            /* the ledger has an exit or published ports */
+	bool is_used;                /* it has, or a client of this node has an exit */
+	bool is_listed;              /* this is the front node, or a standby */
+	uint64_t version;            /* of the ledger's configuration */
+	struct want_gateway node;    /* the front node that we use; it has no prefix */
+	struct prefix_list inside;   /* all that is not the internet */
+	struct ip public_ip;         /* this node's, if a cloud translates it */
+	struct address_list senders; /* the local pods that have an exit on another node */
+	size_t n_publications;
+	const struct want_publication *publications;
+	/* The rest is set only if `is_listed`. */
+	struct address_list leavers; /* the pods of all nodes that have an exit */
+	struct prefix_list hosts;    /* the public addresses of the targets' own nodes */
+	size_t n_reserved;
+	const struct host_port *reserved; /* ports that may be in use without a socket */
 };
 
 struct want_listener {
@@ -187,6 +277,7 @@ struct want_access {
 	const struct want_access_route *routes;
 	const struct want_multicast *multicasts;
 	struct want_nodes nodes;
+	struct want_front front;
 	uint16_t agent_port;
 	/* A manager has opened this host, and `visitors` are the pods of all nodes that may
 	 * connect to it. */
@@ -201,15 +292,23 @@ struct client_handshake {
 	uint32_t at_s; /* Unix time of the last handshake; 0 if none since the node booted */
 };
 
+struct ports_report {
+	uint64_t version; /* of the want_front that is in the kernel */
+	/* A published port that stays closed, because something else uses it; or 0. */
+	uint8_t taken_protocol;
+	uint16_t taken_port;
+};
+
 struct access_report {
 	/* The error message for each feature, indexed by enum access_kind; empty if the feature
-	 * works. An open host and a Node count as routes. */
+	 * works. An open host, a Node, an exit and published ports count as routes. */
 	char error[ACCESS_MULTICAST + 1][TEXT_LEN_MAX + 1];
 	size_t n_handshakes; /* there is one entry for each client of this node */
 	struct client_handshake handshakes[ACCESS_ENTRIES_MAX];
 	/* The addresses of want_nodes that lie in one of this host's own networks. */
 	size_t n_shadowed;
 	uint32_t shadowed[NODE_ROUTES_MAX];
+	struct ports_report ports;
 };
 
 /* Says that a pod has joined or left a multicast group, as read from its IGMP report. `pod` and

@@ -350,8 +350,13 @@ struct forward {
 	struct want_relays relays;
 	size_t n_gateways;
 	const struct want_gateway *gateways; /* valid until the next ACTION_FORWARD */
-	struct want_nodes nodes;             /* likewise */
-	size_t n_changes; /* the number of nexthop changes since the last ACTION_FORWARD */
+	/* The prefixes of the internet, with the front node. There are none without an exit or
+	 * published ports. */
+	size_t n_internet;
+	const struct want_gateway *internet;
+	bool has_targets;        /* a local pod is the target of a published port */
+	struct want_nodes nodes; /* likewise */
+	size_t n_changes;        /* the number of nexthop changes since the last ACTION_FORWARD */
 	const struct nexthop_change *changes;
 	bool too_many; /* there were too many changes to list, so any nexthop may have changed */
 };
@@ -361,6 +366,7 @@ struct want_capture {
 	uint32_t number;  /* a new number starts a new trace, and 0 stops tracing */
 	struct flow flow; /* protocol 0 matches any protocol */
 	uint16_t tunnel_port;
+	uint16_t public_port; /* on a front node: the flow arrives at this port of ours; or 0 */
 	/* `send` asks for test packets to be generated. `answer` means that the replies are traced
 	 * instead of the requests. */
 	bool send, answer;

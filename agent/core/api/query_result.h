@@ -48,6 +48,7 @@ struct query_facts {
 	bool has_names; /* the node can answer its clients' DNS queries */
 	size_t n_clients;
 	const struct client_handshake *clients;
+	struct ports_report ports;
 	struct recording_part flows;
 };
 

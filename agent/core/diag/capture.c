@@ -50,11 +50,20 @@ const char *capture_receiving_node(struct diag_ctx *ctx, const struct flow *flow
 		       : flow_end_at(ctx->policy, &flow->to).node;
 }
 
+const char *capture_sending_node(struct diag_ctx *ctx, const struct flow *flow)
+{
+	const char *own = flow_end_at(ctx->policy, &flow->from).node;
+	const struct uid *front = front_node(ctx->access);
+
+	return !*own && front && ports_of_flow(ctx->access, flow) ? node_name_of(ctx->node, front)
+								  : own;
+}
+
 static void want_wireguard(struct diag_ctx *ctx, struct want_capture *want)
 {
 	for (int sends = 0; sends < 2 && ctx->route->wg.n > 0; sends++) {
 		const char *name = sends ? capture_receiving_node(ctx, &want->flow)
-					 : flow_end_at(ctx->policy, &want->flow.from).node;
+					 : capture_sending_node(ctx, &want->flow);
 		const struct peer_row *row = ledger_peer(ctx->view, name);
 		enum transport transport = row ? wg_transport_to(ctx->route, &row->uid)
 					       : TRANSPORT_TUNNEL;
@@ -100,6 +109,9 @@ void capture_begin(struct diag_ctx *ctx, const struct uid *asker, const struct c
 		.send = ask->send && is_here(ctx, ask->answer ? &ask->flow.to : &ask->flow.from),
 		.answer = ask->answer
 	};
+	if (!is_here(ctx, &ask->flow.from) &&
+	    strcmp(capture_sending_node(ctx, &ask->flow), ctx->settings->name) == 0)
+		want.public_port = ports_of_flow(ctx->access, &ask->flow);
 	want_wireguard(ctx, &want);
 	out_add(ctx->out, ACTION_CAPTURE)->capture = want;
 }
@@ -127,7 +139,7 @@ static const char *why_not_capture(struct diag_ctx *ctx, const struct conn *conn
 		return "another trace is running there";
 	if (!ratelimit_admit(&ctx->capture->ratelimit, rate, ctx->out->now))
 		return "other nodes have asked it for too many traces";
-	if (!is_here(ctx, &flow.from) &&
+	if (strcmp(capture_sending_node(ctx, &flow), ctx->settings->name) != 0 &&
 	    strcmp(capture_receiving_node(ctx, &flow), ctx->settings->name) != 0)
 		return "it has neither of the two addresses";
 	if (ask->send && (flow_end_at(ctx->policy, &flow.from).type != END_NODE ||

@@ -39,6 +39,8 @@ bool capture_is_for_peer(const struct diag_ctx *ctx);
 /* Returns the name of the node that receives the flow: the destination's own node or, for a routed
  * subnet, its gateway. Returns "" if there is no such node. */
 const char *capture_receiving_node(struct diag_ctx *ctx, const struct flow *flow);
+/* Likewise for the source. A visitor of a published port begins at the front node. */
+const char *capture_sending_node(struct diag_ctx *ctx, const struct flow *flow);
 void capture_begin(struct diag_ctx *ctx, const struct uid *asker,
 		   const struct capture_message *ask);
 void capture_asked(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *ask);

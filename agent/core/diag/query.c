@@ -344,6 +344,9 @@ static void fill_row(struct diag_ctx *ctx, struct rows_index *index, Weft__Local
 	to->pods = facts->pods;
 	to->blocks = facts->blocks;
 	to->addresses_free = facts->addresses_free;
+	to->ports_version = facts->ports.version;
+	to->taken_protocol = facts->ports.taken_protocol;
+	to->taken_port = facts->ports.taken_port;
 	if (facts->n_clients > 0)
 		to->hub = describe_hub(ctx, facts);
 	if (facts->flows.bytes.len > 0) {
@@ -506,6 +509,7 @@ static Weft__Local__Query *build_report(struct diag_ctx *ctx, enum query_topic t
 		break;
 	case QUERY_OF_CLIENTS:
 		clients_describe(ctx->access, &own);
+		ports_describe(ctx->access, &own);
 		break;
 	case QUERY_OF_FLOWS:
 		own = query_own_flows(ctx, offset);

@@ -119,6 +119,7 @@ bool query_own_answer(struct diag_ctx *ctx, const struct query_question *questio
 		facts = query_own_events(ctx, false);
 	} else if (question->topic == QUERY_OF_CLIENTS) {
 		clients_describe(ctx->access, &facts);
+		ports_describe(ctx->access, &facts);
 	} else if (question->topic == QUERY_OF_FLOWS) {
 		facts = query_own_flows(ctx, question->offset);
 	} else {

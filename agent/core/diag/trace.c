@@ -195,7 +195,7 @@ static bool begin_trace(struct diag_ctx *ctx, struct trace *trace)
 {
 	struct trace_side *sides = trace->facts.sides;
 
-	find_side(ctx, flow_end_at(ctx->policy, &trace->facts.flow.from).node, &sides[SENDER]);
+	find_side(ctx, capture_sending_node(ctx, &trace->facts.flow), &sides[SENDER]);
 	find_side(ctx, capture_receiving_node(ctx, &trace->facts.flow), &sides[RECEIVER]);
 	if (uid_is_zero(&sides[SENDER].uid) && uid_is_zero(&sides[RECEIVER].uid))
 		return false;

@@ -491,6 +491,7 @@ static void report_end(struct hop_builder *t, const struct packet_trace *seen, s
 	bool last = which == RECEIVER || !has_receiver(t);
 	bool diverted = t->report->to->type != END_OUTSIDE && is_translated(seen) &&
 			!ip_eq(&seen->last.to, &t->facts->flow.to);
+	bool is_visit = !diverted && ports_of_flow(t->ctx->access, &t->facts->flow);
 
 	if (!t->facts->flow.protocol && seen->first.protocol)
 		t->report->port = acl_format_port(t->out, &seen->first);
@@ -500,7 +501,8 @@ static void report_end(struct hop_builder *t, const struct packet_trace *seen, s
 			 "ip rule");
 	else if (last && is_delivered(seen) && !diverted)
 		conclude(t, HOP_OK, "arrives", "");
-	else if (is_translated(seen) && *flow_end_at(t->ctx->policy, &seen->last.to).node)
+	else if (is_translated(seen) && !is_visit &&
+		 *flow_end_at(t->ctx->policy, &seen->last.to).node)
 		conclude(t, HOP_UNKNOWN, out_text(t->out, "%s changes its addresses", t->node),
 			 flow_command(t, "trace", seen->last));
 	else if (last && seen->verdict == PACKET_IS_LEFT)

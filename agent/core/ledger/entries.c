@@ -16,7 +16,11 @@ enum { ENTRIES_BYTES_MAX = 16 << 10 };
 
 static size_t entry_bytes(const struct access_entry *entry)
 {
-	return 64 + 18 * entry->n_nodes + strlen(entry->name) + strlen(entry->scopes);
+	/* A later command may give such an entry more nodes. */
+	size_t n_nodes = access_uses_front(entry) ? ACCESS_GATEWAYS_MAX : entry->n_nodes;
+
+	return 64 + 18 * n_nodes + strlen(entry->name) + strlen(entry->scopes) +
+	       strlen(entry->target) + 16 * entry->n_ports;
 }
 
 size_t entries_bytes(const struct ledger_config *config)
@@ -34,7 +38,9 @@ const struct access_entry *entries_find(const struct ledger_config *config,
 	FOR_EACH_ENTRY (entry, config)
 		if (entry->kind == like->kind && strcmp(entry->name, like->name) == 0 &&
 		    ip_prefix_eq(entry->prefix, like->prefix) &&
-		    (entry->kind != ACCESS_MULTICAST || strcmp(entry->scopes, like->scopes) == 0) &&
+		    strcmp(entry->target, like->target) == 0 &&
+		    ((entry->kind != ACCESS_MULTICAST && entry->kind != ACCESS_PORTS) ||
+		     strcmp(entry->scopes, like->scopes) == 0) &&
 		    (entry->kind != ACCESS_HOST || access_has_node(entry, &like->nodes[0])))
 			return entry;
 	return NULL;
@@ -70,6 +76,12 @@ const char *entries_title(char text[static TEXT_ENTRY_MAX], const struct access_
 			  text_ip(TEXT_BUF(IP), prefix->ip.b, prefix->ip.len), prefix->len);
 	else if (entry->kind == ACCESS_HOST)
 		text_line(text, "route to that host");
+	else if (entry->kind == ACCESS_EXIT)
+		text_line(text, "exit");
+	else if (entry->kind == ACCESS_PORTS)
+		text_line(text, "published port %s%s",
+			  entries_port_text(TEXT_BUF(ENTRY), *entry->ports),
+			  entry->n_ports > 1 ? " with others" : "");
 	else
 		text_line(text, "multicast for %s", entry->scopes);
 	return text;
@@ -97,6 +109,11 @@ static void put_list(struct ledger *ledger, bool (*goes)(const struct access_ent
 	FOR_EACH_ENTRY (entry, &ledger->config)
 		if (!goes(entry, arg))
 			list[config.n_access++] = *entry;
+	for (size_t i = 0; added && access_uses_front(added) && i < config.n_access; i++)
+		if (access_uses_front(&list[i])) {
+			list[i].n_nodes = added->n_nodes;
+			memcpy(list[i].nodes, added->nodes, sizeof(added->nodes));
+		}
 	if (added)
 		list[config.n_access++] = *added;
 	if (added || config.n_access < ledger->config.n_access)
@@ -116,7 +133,8 @@ static bool is_client_of(const struct access_entry *entry, const void *uid)
 
 static bool goes_with_node(const struct access_entry *entry, const void *uid)
 {
-	return entry->kind != ACCESS_ROUTE && access_has_node(entry, uid);
+	return entry->kind != ACCESS_ROUTE && !access_uses_front(entry) &&
+	       access_has_node(entry, uid);
 }
 
 /* Removes the entries of a node that is leaving the cluster. Routes for which it was the gateway
@@ -305,8 +323,11 @@ static void prepare_entry(const struct ledger *ledger, struct access_entry *entr
 {
 	const struct ledger_config *config = &ledger->config;
 	const struct access_entry *old = entries_find(config, entry);
-	size_t bytes = entries_bytes(config) + entry_bytes(entry) - (old ? entry_bytes(old) : 0);
+	size_t bytes;
 
+	if (access_uses_front(entry))
+		entries_front_prepare(ledger, entry, reply);
+	bytes = entries_bytes(config) + entry_bytes(entry) - (old ? entry_bytes(old) : 0);
 	if (RULE(entries_count, config->n_access == ACCESS_ENTRIES_MAX && !old) ||
 	    RULE(entries_size, bytes > ENTRIES_BYTES_MAX))
 		ledger_reply(reply, OUTCOME_DENIED,
@@ -319,7 +340,7 @@ static void prepare_entry(const struct ledger *ledger, struct access_entry *entr
 		prepare_route(ledger, entry, reply);
 	else if (entry->kind == ACCESS_HOST)
 		prepare_host(ledger, entry, reply);
-	else
+	else if (entry->kind == ACCESS_MULTICAST)
 		prepare_multicast(ledger, entry);
 }
 
@@ -329,6 +350,8 @@ bool entries_apply(struct ledger *ledger, const struct access_change *change, st
 	struct access_entry entry = change->entry;
 
 	reply->outcome = OUTCOME_OK;
+	if (change->removes && access_uses_front(&entry))
+		return entries_front_remove(ledger, &entry, reply);
 	if (!change->removes)
 		prepare_entry(ledger, &entry, reply);
 	else if (!old)

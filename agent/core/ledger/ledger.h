@@ -222,6 +222,12 @@ bool entries_share_scope(const struct access_entry *a, const struct access_entry
  * or "multicast for shop". */
 const char *entries_title(char text[static TEXT_ENTRY_MAX], const struct access_entry *entry);
 
+/* ---- entries_front.c: exits and published ports */
+
+/* Returns any exit or published ports, which all list the same nodes; or NULL. */
+const struct access_entry *entries_front(const struct ledger_config *config);
+const char *entries_port_text(char text[static TEXT_ENTRY_MAX], struct port_range ports);
+
 /* ---- feed.c: sending changed ledger rows to a neighbour */
 
 /* Builds the next change feed frame for a neighbour that is up to date as far as version max(after,

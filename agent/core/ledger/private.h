@@ -55,6 +55,14 @@ size_t entries_bytes(const struct ledger_config *config);
 bool entries_apply(struct ledger *ledger, const struct access_change *change, struct reply *reply);
 void entries_remove_node(struct ledger *ledger, const struct uid *uid);
 
+/* ---- entries_front.c: exits and published ports */
+
+/* Turns a request into the entry that replaces the old one, or says why not in `reply`. */
+void entries_front_prepare(const struct ledger *ledger, struct access_entry *new,
+			   struct reply *reply);
+bool entries_front_remove(struct ledger *ledger, const struct access_entry *asked,
+			  struct reply *reply);
+
 /*
  * ---- managers.c and tokens.c: changing the lists of managers and join tokens
  *

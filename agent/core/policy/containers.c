@@ -105,6 +105,8 @@ static void add_networks(struct draft *draft, const struct container *container)
 		add_label(draft, LABEL_MEMBER, identity_label(identity, LABEL_NETWORK), "");
 		if (!identity_label(identity, LABEL_INTERNAL))
 			is_internal = false;
+		if (identity_label(identity, LABEL_GATEWAY))
+			add_label(draft, LABEL_GATEWAY, "", "");
 	}
 	if (is_internal)
 		add_label(draft, LABEL_INTERNAL, "", "");

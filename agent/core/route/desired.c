@@ -160,6 +160,7 @@ void route_view_changed(struct route_ctx *ctx, bool is_behind)
 	if (ctx->n_found > 0)
 		route_resume(ctx);
 	wg_view_changed(ctx);
+	native_routing_view_changed(ctx);
 }
 
 void route_range_changed(struct route_ctx *ctx)
@@ -403,6 +404,9 @@ void route_emit(struct route_ctx *ctx)
 	forward->n_gateways = forwarding->n_gateways;
 	forward->gateways = forwarding->gateways;
 	forward->nodes = forwarding->nodes;
+	forward->n_internet = forwarding->n_internet;
+	forward->internet = forwarding->internet;
+	forward->has_targets = forwarding->has_targets;
 	want_tunnel(ctx, forward);
 	want_wireguard(ctx, forward);
 	want_unreachable(ctx, forward);

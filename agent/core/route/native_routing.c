@@ -29,6 +29,17 @@ void native_routing_run(struct route_ctx *ctx)
 	route_node_changed(ctx);
 }
 
+void native_routing_view_changed(struct route_ctx *ctx)
+{
+	const struct access_entry *entry = entries_front(&ctx->view->config);
+	bool is_front = entry && access_has_node(entry, &ctx->settings->uid);
+
+	if (!ctx->settings->native_routing || is_front == ctx->native_routing.is_front)
+		return;
+	ctx->native_routing.is_front = is_front;
+	peers_follow_all(ctx);
+}
+
 struct mac native_routing_own_nic(const struct route_ctx *ctx)
 {
 	return ctx->settings->native_routing ? ctx->node->underlay.nic : (struct mac){ 0 };

@@ -61,7 +61,7 @@ static void list_direct(struct route_ctx *ctx, struct peer *peer, const struct m
 	enum path_slot seen;
 
 	if (ctx->settings->native_routing && !mac_is_zero(&peer->nic) &&
-	    !wg_is_used(ctx, &peer->uid))
+	    !ctx->native_routing.is_front && !wg_is_used(ctx, &peer->uid))
 		peer->paths[SLOT_NATIVE].kind = PATH_KIND_NATIVE;
 	else
 		paths_clear(peer, SLOT_NATIVE);

@@ -94,6 +94,7 @@ void native_routing_start(struct route_ctx *ctx, const struct start *start);
 struct mac native_routing_nic_of(const struct route_ctx *ctx, const struct uid *uid,
 				 const struct member_body *body);
 void native_routing_run(struct route_ctx *ctx);
+void native_routing_view_changed(struct route_ctx *ctx);
 
 /* ---- path_ends.c */
 

@@ -135,6 +135,9 @@ struct forwarding {
 	size_t n_gateways;
 	const struct want_gateway *gateways; /* the gateways to LANs; owned by core/access */
 	struct want_nodes nodes;             /* likewise */
+	size_t n_internet;
+	const struct want_gateway *internet; /* likewise */
+	bool has_targets;                    /* likewise */
 	/* The peer list is complete, so io/ may remove kernel entries that are not in it. */
 	bool peers_known;
 	/* The last pod list that we passed to io/ included a pod that must be cut off from the
@@ -175,6 +178,9 @@ struct native_routing {
 	/* After a restart with --native-routing=off, native packets are still accepted until this
 	 * time. */
 	struct instant closes;
+	/* A front node sends only through the tunnel, because its peers accept no visitor of a
+	 * published port from the underlay. */
+	bool is_front;
 };
 
 /* Returns the MAC address to publish in our member record, or zero if native routing is disabled or

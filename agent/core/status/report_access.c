@@ -20,17 +20,20 @@ static Weft__Local__Client *client_of(struct status_ctx *ctx, const struct acces
 	client->name = out_text(ctx->out, "%s", entry->name);
 	client->address = report_text_ip4(ctx, entry->address);
 	client->node = node_text(ctx, &entry->nodes[0]);
+	client->has_exit = entry->has_exit;
 	client->networks = out_text(ctx->out, "%s", entry->scopes);
 	return client;
 }
 
-static Weft__Local__Route *route_of(struct status_ctx *ctx, const struct access_entry *entry)
+Weft__Local__Route *report_access_route(struct status_ctx *ctx, const struct access_entry *entry)
 {
 	const struct uid *through = routes_gateway(ctx->access, entry, &ctx->settings->uid);
 	Weft__Local__Route *route = OUT_NEW(ctx->out, route);
 
-	route->prefix = out_text(ctx->out, "%s/%u", report_text_ip(ctx, entry->prefix.ip),
-				 entry->prefix.len);
+	route->prefix = access_uses_front(entry)
+				? "default"
+				: out_text(ctx->out, "%s/%u", report_text_ip(ctx, entry->prefix.ip),
+					   entry->prefix.len);
 	route->scopes = out_text(ctx->out, "%s", entry->scopes);
 	if (through && !routes_gateway_is_down(ctx->access, through))
 		route->through = node_text(ctx, through);
@@ -86,11 +89,11 @@ static void list_entries(struct status_ctx *ctx, Weft__Local__Status *report)
 	FOR_EACH_ENTRY (entry, config)
 		if (entry->kind == ACCESS_CLIENT)
 			report->clients[report->n_clients++] = client_of(ctx, entry);
-		else if (entry->kind == ACCESS_ROUTE)
-			report->routes[report->n_routes++] = route_of(ctx, entry);
+		else if (entry->kind == ACCESS_ROUTE || entry->kind == ACCESS_EXIT)
+			report->routes[report->n_routes++] = report_access_route(ctx, entry);
 		else if (entry->kind == ACCESS_HOST)
 			report->open_hosts[report->n_open_hosts++] = host_of(ctx, entry);
-		else
+		else if (entry->kind == ACCESS_MULTICAST)
 			report->multicast[report->n_multicast++] = multicast_of(ctx, entry);
 }
 
@@ -125,6 +128,7 @@ static void add_dead_gateways(struct status_ctx *ctx, Weft__Local__Status *repor
 			      const Weft__Local__Route *route)
 {
 	struct fault_draft fault = { *route->through ? FAULT_GATEWAY_DOWN : FAULT_NO_GATEWAY };
+	const char *to = strcmp(route->prefix, "default") == 0 ? "the internet" : route->prefix;
 	const char *dead = NULL;
 	size_t n_dead = 0, n_left = 0;
 
@@ -138,11 +142,11 @@ static void add_dead_gateways(struct status_ctx *ctx, Weft__Local__Status *repor
 	if (!dead)
 		return;
 	if (*route->through)
-		fault.what = out_text(ctx->out, "the route to %s has lost its gateway%s %s",
-				      route->prefix, plural(n_dead), dead);
+		fault.what = out_text(ctx->out, "the route to %s has lost its gateway%s %s", to,
+				      plural(n_dead), dead);
 	else
-		fault.what = out_text(ctx->out, "the route to %s has no gateway: %s %s",
-				      route->prefix, dead, absence_text(n_dead, n_left));
+		fault.what = out_text(ctx->out, "the route to %s has no gateway: %s %s", to, dead,
+				      absence_text(n_dead, n_left));
 	if (n_left == n_dead)
 		fault.next = "give the route new gateways with 'weftctl route add', or delete it "
 			     "with 'weftctl route remove'";
@@ -157,6 +161,9 @@ void report_access(struct status_ctx *ctx, Weft__Local__Status *report)
 	list_node_routes(ctx, report);
 	for (size_t i = 0; i < report->n_routes; i++)
 		add_dead_gateways(ctx, report, report->routes[i]);
+	report_ports(ctx, report);
+	if (report->n_publications > 0 && !front_exit(ctx->access))
+		add_dead_gateways(ctx, report, report->publications[0]->route);
 	for (enum access_kind kind = 0; kernel && kind <= ACCESS_MULTICAST; kind++)
 		if (*kernel->error[kind])
 			report_add(ctx, report,

@@ -26,6 +26,7 @@ struct access_io *access_io_new(struct netlink *route, struct netlink *filter)
 		.hub_rules = { NFPROTO_INET, "weft-clients" },
 		.gateway_rules = { NFPROTO_INET, "weft-routes" },
 		.nodes_rules = { NFPROTO_INET, "weft-nodes" },
+		.ports_rules = { NFPROTO_INET, "weft-ports" },
 		.copier_wiring = { NFPROTO_NETDEV, "weft-multicast" },
 		.copier_rules = { NFPROTO_INET, "weft-multicast" },
 	};
@@ -55,7 +56,7 @@ void access_io_pass(struct access_io *io, const struct want_access *want, uint32
 {
 	const size_t n_wanted[] = { want->n_clients,
 				    want->n_routes + want->is_host_open + want->nodes.n +
-					    want->nodes.is_partial,
+					    want->nodes.is_partial + want->front.is_used,
 				    want->n_multicasts };
 	SCOPED_ARENA(arena);
 	struct access_pass pass = { io, want, .arena = &arena };
@@ -67,6 +68,7 @@ void access_io_pass(struct access_io *io, const struct want_access *want, uint32
 			continue;
 		pass.err = (struct err){ 0 };
 		if (kind == ACCESS_ROUTE) {
+			ports_pass(&pass, &ret->ports);
 			gateway_pass(&pass);
 			nodes_pass(&pass, ret);
 		} else if (kind == ACCESS_CLIENT && read_links(&pass)) {
@@ -88,7 +90,7 @@ void access_io_follow_paths(struct access_io *io, const struct want_access *want
 {
 	SCOPED_ARENA(arena);
 
-	if (want->n_routes > 0 || want->nodes.n > 0)
+	if (want->n_routes > 0 || want->nodes.n > 0 || want->front.has_entries)
 		gateway_follow_paths(&(struct access_pass){ io, want, .arena = &arena });
 }
 

@@ -13,6 +13,8 @@
  *   hub_kube.c what those clients may reach on a Kubernetes Node
  *   gateway.c  marks the packets of routes, and sends them to the gateway
  *   nodes.c    marks the packets for Kubernetes Nodes, which gateway.c routes too
+ *   front.c    adds the rules for exits, and for the visitors of published ports
+ *   ports.c    opens the published ports on a front node
  *   copier.c   copies multicast packets to pods and to other nodes
  *   table.c    writes a small nftables table as a whole
  */

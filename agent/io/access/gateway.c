@@ -113,23 +113,33 @@ static void add_nodes(struct access_pass *pass, const struct route_list *have,
 			add_route(to, have->items[i]);
 }
 
+static void add_gateway(struct access_pass *pass, const struct want_gateway *gateway,
+			const struct route_list *have, struct route_list *to)
+{
+	const struct rtnl_route *old = find_route(have, gateway->prefix, METRIC_VIA);
+
+	if (gateway->state == GATEWAY_HERE)
+		return;
+	add_route(to, (struct rtnl_route){ gateway->prefix, METRIC_REFUSAL, RTN_UNREACHABLE });
+	if (gateway->state == GATEWAY_ELSEWHERE)
+		add_way_to(pass, gateway, METRIC_VIA, to);
+	else if (gateway->state == GATEWAY_UNDECIDED && old)
+		add_route(to, *old);
+}
+
 static struct route_list list_wanted(struct access_pass *pass, const struct route_list *have)
 {
+	const struct want_access *want = pass->want;
+	struct want_gateway front = want->front.node;
 	struct route_list wanted = { 0 };
 
-	for (size_t i = 0; i < pass->want->n_routes; i++) {
-		const struct want_gateway *gateway = &pass->want->routes[i].gateway;
-		const struct rtnl_route *old = find_route(have, gateway->prefix, METRIC_VIA);
-
-		if (gateway->state == GATEWAY_HERE ||
-		    !is_served(pass->want, &pass->want->routes[i]))
-			continue;
-		add_route(&wanted,
-			  (struct rtnl_route){ gateway->prefix, METRIC_REFUSAL, RTN_UNREACHABLE });
-		if (gateway->state == GATEWAY_ELSEWHERE)
-			add_way_to(pass, gateway, METRIC_VIA, &wanted);
-		else if (gateway->state == GATEWAY_UNDECIDED && old)
-			add_route(&wanted, *old);
+	for (size_t i = 0; i < want->n_routes; i++)
+		if (is_served(want, &want->routes[i]))
+			add_gateway(pass, &want->routes[i].gateway, have, &wanted);
+	FOR_EACH_FAMILY (len, want) {
+		front.prefix.ip.len = len;
+		if (want->front.has_entries)
+			add_gateway(pass, &front, have, &wanted);
 	}
 	add_nodes(pass, have, &wanted);
 	return wanted;
@@ -366,16 +376,19 @@ static void add_checks(struct table_draft *draft)
 void gateway_add_rules(struct table_draft *draft, const struct rtnl_addresses *own)
 {
 	add_markings(draft, own);
+	if (draft->pass->want->front.is_used)
+		front_add_rules(draft, own);
 	add_checks(draft);
 }
 
 void gateway_pass(struct access_pass *pass)
 {
 	struct access_table *table = &pass->io->gateway_rules;
+	bool had_exit = table_has_chain(pass, table, "exit");
 	struct rtnl_addresses own = { 0 };
 
 	gateway_follow_paths(pass);
-	if (pass->want->n_routes == 0 && !pass->want->is_host_open) {
+	if (pass->want->n_routes == 0 && !pass->want->is_host_open && !pass->want->front.is_used) {
 		table_remove(pass, table);
 	} else if (rtnl_list_addresses(pass->io->route, &own, access_error(pass)) == 0) {
 		struct table_draft draft = table_begin(pass, table);
@@ -383,5 +396,6 @@ void gateway_pass(struct access_pass *pass)
 		gateway_add_rules(&draft, &own);
 		table_commit(&draft);
 	}
+	front_end_stale_flows(pass, had_exit);
 	free(own.items);
 }

@@ -143,6 +143,7 @@ static void add_destinations(struct table_draft *draft, const struct want_client
 	table_add_verdict(draft, rule, NF_ACCEPT, "answers");
 	table_add_verdict(draft, match_query(draft, client, IPPROTO_UDP), NF_ACCEPT, "DNS");
 	table_add_verdict(draft, match_query(draft, client, IPPROTO_TCP), NF_ACCEPT, "DNS");
+	front_let_client_out(draft, client);
 	for (size_t i = 0; i < client->n_routes; i++)
 		allow_prefix(draft, client->routes[i], "a route of its networks");
 	FOR_EACH_FAMILY (len, want) {

@@ -67,6 +67,7 @@ static void add_destinations(struct table_draft *draft, const struct want_client
 		for (size_t i = 0; i < sizeof(dns_protocols); i++)
 			allow_dns(draft, len, dns_protocols[i]);
 	}
+	front_let_client_out(draft, client);
 	for (size_t i = 0; i < client->n_routes; i++) {
 		rule = table_new_rule(draft);
 		nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, client->routes[i]);

@@ -38,8 +38,19 @@ struct access_io {
 	struct wg_socket wg;
 	uint32_t table_flags;
 	bool is_active[ACCESS_MULTICAST + 1]; /* the feature may have objects in the kernel */
-	struct access_table hub_wiring, hub_rules, gateway_rules, nodes_rules, copier_wiring,
-		copier_rules;
+	struct access_table hub_wiring, hub_rules, gateway_rules, nodes_rules, ports_rules,
+		copier_wiring, copier_rules;
+	uint64_t reviewed_ports; /* a digest of the ports and targets that conntrack agrees with */
+	uint64_t reviewed_senders; /* likewise for the pods that have an exit */
+};
+
+/* The published ports that nothing else on this node uses. */
+struct open_ports {
+	size_t n;
+	struct open_port {
+		struct port_range ports;
+		const struct want_publication *publication;
+	} * items;
 };
 
 /* The state of a pass for one feature. The pass continues after a failure, and keeps the first
@@ -47,12 +58,14 @@ struct access_io {
 struct access_pass {
 	struct access_io *io;
 	const struct want_access *want;
-	struct rtnl_links links; /* the host's links; read only for clients and multicast */
+	struct rtnl_links links;      /* the host's links; read only for clients and multicast */
+	struct open_ports open_ports; /* set by ports_pass(), for gateway_pass() */
 	struct arena *arena;
 	struct err err;
 };
 
 void hub_pass(struct access_pass *pass, struct access_report *report);
+void ports_pass(struct access_pass *pass, struct ports_report *report);
 void gateway_pass(struct access_pass *pass);
 void gateway_follow_paths(struct access_pass *pass);
 void nodes_pass(struct access_pass *pass, struct access_report *report);
@@ -104,9 +117,15 @@ void table_add_rule(struct table_draft *draft, struct nftnl_rule *rule, const ch
 /* Like table_add_rule(), but first ends the rule with a verdict. */
 void table_add_verdict(struct table_draft *draft, struct nftnl_rule *rule, int verdict,
 		       const char *comment);
+void table_add_goto(struct table_draft *draft, struct nftnl_rule *rule, const char *chain,
+		    const char *comment);
+/* Adds a rule with this verdict for each prefix. */
+void table_add_prefixes(struct table_draft *draft, uint32_t field, struct prefix_list prefixes,
+			int verdict, const char *comment);
 /* Writes the draft to the kernel in one nftables transaction, unless the kernel's table already
  * matches it. */
 void table_commit(struct table_draft *draft);
+bool table_has_chain(struct access_pass *pass, const struct access_table *table, const char *name);
 void table_remove(struct access_pass *pass, struct access_table *table);
 
 /* These fill the draft of a feature's table in the family inet. They do no I/O. */
@@ -115,6 +134,14 @@ void hub_kube_add_rules(struct table_draft *draft);
 void gateway_add_rules(struct table_draft *draft, const struct rtnl_addresses *own);
 void nodes_add_rules(struct table_draft *draft, struct address_list addresses);
 void copier_add_guards(struct table_draft *draft);
+void ports_add_rules(struct table_draft *draft);
+/* These add to such a draft: the chains for exits and visitors, a rule that accepts what a client
+ * sends to the internet, and rules that go to `chain` if a packet is for this node. */
+void front_add_rules(struct table_draft *draft, const struct rtnl_addresses *own);
+void front_let_client_out(struct table_draft *draft, const struct want_client *client);
+void ports_add_own_addresses(struct table_draft *draft, const char *chain);
+/* `had_exit` says whether the rules before this pass could serve an exit. */
+void front_end_stale_flows(struct access_pass *pass, bool had_exit);
 
 /* Matches if the address in `field` is one that a node uses for itself in the pod range. */
 void table_match_node(struct nftnl_rule *rule, uint32_t field, struct ip_prefix range);

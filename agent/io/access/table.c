@@ -61,6 +61,15 @@ static bool read_table(struct access_pass *pass, const struct access_table *tabl
 	return result >= 0;
 }
 
+bool table_has_chain(struct access_pass *pass, const struct access_table *table, const char *name)
+{
+	uint32_t buffer[64] = { 0 };
+	struct nlmsghdr *request =
+		nft_request_in(buffer, NFT_MSG_GETCHAIN, table->family, table->name, name);
+
+	return netlink_ask(pass->io->filter, request, NULL, NULL, &(struct err){ 0 }) == 0;
+}
+
 /* Starts a draft. A table's flags can lock it against changes by other programs, but only when it
  * is created, so we recreate the table if it has to be locked or unlocked. */
 struct table_draft table_begin(struct access_pass *pass, struct access_table *table)
@@ -169,6 +178,24 @@ void table_add_verdict(struct table_draft *draft, struct nftnl_rule *rule, int v
 {
 	nft_verdict(rule, verdict, NULL);
 	table_add_rule(draft, rule, comment);
+}
+
+void table_add_goto(struct table_draft *draft, struct nftnl_rule *rule, const char *chain,
+		    const char *comment)
+{
+	nft_verdict(rule, NFT_GOTO, chain);
+	table_add_rule(draft, rule, comment);
+}
+
+void table_add_prefixes(struct table_draft *draft, uint32_t field, struct prefix_list prefixes,
+			int verdict, const char *comment)
+{
+	for (size_t i = 0; i < prefixes.n; i++) {
+		struct nftnl_rule *rule = table_new_rule(draft);
+
+		nft_match_prefix(rule, field, NFT_CMP_EQ, prefixes.items[i]);
+		table_add_verdict(draft, rule, verdict, comment);
+	}
 }
 
 void table_match_node(struct nftnl_rule *rule, uint32_t field, struct ip_prefix range)

@@ -110,12 +110,15 @@ static bool find_gateway(const struct dataplane *dp, const struct want_gateway *
 	       nexthops->run_of(nexthops->nexthops, gateway->ip, ret);
 }
 
-/* Counts through the routes to LANs, and then those to Nodes. Returns NULL after the last. */
+/* Counts through the routes to LANs, the internet and Nodes. Returns NULL after the last. */
 static const struct want_gateway *route_at(const struct dataplane *dp, size_t i)
 {
 	if (i < dp->want.n_gateways)
 		return &dp->want.gateways[i];
 	i -= dp->want.n_gateways;
+	if (i < dp->want.n_internet)
+		return &dp->want.internet[i];
+	i -= dp->want.n_internet;
 	return i < dp->want.nodes.n ? &dp->want.nodes.items[i] : NULL;
 }
 

@@ -40,7 +40,17 @@
 
 /* The kinds of rule that we append. The first two cover both address families at once, and the last
  * two need conntrack. */
-enum row { DOCKERS_BRIDGES, FROM_PODS, BETWEEN_PODS, ROUTES, ALLOWED, ANSWERS, SERVICES, ROWS };
+enum row {
+	DOCKERS_BRIDGES,
+	FROM_PODS,
+	BETWEEN_PODS,
+	ROUTES,
+	VISITORS,
+	ALLOWED,
+	ANSWERS,
+	SERVICES,
+	ROWS
+};
 
 static const char *const row_names[ROWS] = {
 	[DOCKERS_BRIDGES] = "not to the bridges of Docker",
@@ -49,6 +59,7 @@ static const char *const row_names[ROWS] = {
 	/* Accepts traffic within the pod range. Our own table drops forged pod addresses. */
 	[BETWEEN_PODS] = "inside",
 	[ROUTES] = "routes from",
+	[VISITORS] = "visitors to",
 	[ALLOWED] = "from",
 	[ANSWERS] = "answers to",
 	/* Accepts both directions of a connection that was DNATed to a pod, as for a Service. */
@@ -112,8 +123,10 @@ static void list_lines(struct opening *opening, bool has_docker)
 			add_line(opening, FROM_PODS, family, NULL);
 		}
 		add_line(opening, BETWEEN_PODS, family, NULL);
-		if (want->is_gateway)
+		if (want->is_gateway) {
 			add_line(opening, ROUTES, family, NULL);
+			add_line(opening, VISITORS, family, NULL);
+		}
 		for (size_t i = 0; i < want->allowed->n; i++)
 			if (want->allowed->items[i].ip.len == want->ranges[family].ip.len)
 				add_line(opening, ALLOWED, family, &want->allowed->items[i]);
@@ -192,6 +205,7 @@ static void put_line(struct netlink_batch *batch, const struct opening *opening,
 	const struct firewall_chain *chain = opening->chain;
 	struct firewall_range range = firewall_range_of(opening->want, line->family);
 	struct nftnl_rule *rule = nft_new_rule(chain->family, chain->table, chain->name);
+	bool is_by_mark = line->row == ROUTES || line->row == VISITORS;
 
 	if (line->row <= FROM_PODS)
 		nft_match_links(rule, NFT_META_IIFNAME, NFT_CMP_EQ, "wf");
@@ -199,15 +213,15 @@ static void put_line(struct netlink_batch *batch, const struct opening *opening,
 		nft_match_meta_u8(rule, NFT_META_NFPROTO, NFT_CMP_EQ, range.nfproto);
 	if (line->row == BETWEEN_PODS || line->row == ROUTES)
 		match_range(rule, &range, IP_SADDR);
-	if (line->row == ROUTES && firewall_chain_is_iptables(chain))
+	if (is_by_mark && firewall_chain_is_iptables(chain))
 		match_mark_as_iptables(rule, MARK_AT_GATEWAY);
-	else if (line->row == ROUTES)
+	else if (is_by_mark)
 		nft_match_meta_u32(rule, NFT_META_MARK, NFT_CMP_EQ, MARK_AT_GATEWAY);
 	if (line->row == ALLOWED && line->source->len > 0) {
 		nft_load_address(rule, IP_SADDR, line->source->ip.len, NFT_REG_1);
 		nft_compare_prefix(rule, NFT_CMP_EQ, *line->source);
 	}
-	if (line->row == BETWEEN_PODS || line->row == ALLOWED || line->row == ANSWERS)
+	if (line->row == BETWEEN_PODS || (line->row >= VISITORS && line->row <= ANSWERS))
 		match_range(rule, &range, IP_DADDR);
 	if (line->row >= ANSWERS && firewall_chain_is_iptables(chain))
 		match_as_iptables(rule, line->row, &range);

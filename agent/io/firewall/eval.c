@@ -20,6 +20,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/api/access.h"
+
 struct firewall_range firewall_range_of(const struct firewall_want *want, size_t family)
 {
 	const struct ip_prefix *prefix = &want->ranges[family];
@@ -67,6 +69,14 @@ void firewall_walk_init(struct firewall_walk *walk, const struct firewall_want *
 								       (uint8_t)~range->mask[i];
 	walk->addresses[range->len - 1] -= 1;
 	walk->addresses[2 * range->len - 1] -= 2;
+}
+
+void firewall_walk_as_visitor(struct firewall_walk *walk)
+{
+	struct ip source = access_visitor(walk->range.len == 4 ? 4 : 16);
+
+	memcpy(walk->addresses, source.b, source.len);
+	walk->mark = MARK_AT_GATEWAY;
 }
 
 enum firewall_verdict firewall_apply(enum firewall_match matched, enum firewall_verdict verdict)
@@ -176,7 +186,7 @@ enum firewall_match firewall_xt_match(const struct firewall_walk *walk,
 		return match_if(as.states & (walk->untracked ? XT_STATE_UNTRACKED
 							     : NF_CT_STATE_BIT(IP_CT_NEW)));
 	if (strcmp(name, "mark") == 0 && match->revision == 1)
-		return match_if((as.mark.mark == 0) != !!as.mark.invert);
+		return match_if(((walk->mark & as.mark.mask) == as.mark.mark) != !!as.mark.invert);
 	if (strcmp(name, "tcp") == 0)
 		return match_tcp(walk, &as.tcp);
 	if (strcmp(name, "udp") == 0)

@@ -122,7 +122,7 @@ static void run_meta(struct run *run, const struct nlattr *const *at)
 	else if (key == NFT_META_L4PROTO)
 		store(run, reg, &walk->protocol, 1);
 	else if (key == NFT_META_MARK)
-		store(run, reg, &(uint32_t){ 0 }, 4);
+		store(run, reg, &walk->mark, 4);
 	else if (key == NFT_META_IIF || key == NFT_META_OIF)
 		store(run, reg, key == NFT_META_IIF ? &walk->in_index : &walk->out_index, 4);
 	else

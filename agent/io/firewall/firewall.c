@@ -128,8 +128,9 @@ void firewall_invalidate(struct firewall *firewall)
 /* ---- does a chain drop pods' packets? */
 
 static bool find_hint(char command[static HINT_MAX], const struct ip_prefix *range,
-		      const struct firewall_chain *chain, bool ufw)
+		      const struct firewall_chain *chain, const struct firewall_walk *walk)
 {
+	bool ufw = walk->met_ufw;
 	struct firewall_hint_chain named = { .tool = ufw ? HINT_UFW : HINT_IPTABLES_LEGACY,
 					     .family = "",
 					     .table = "filter",
@@ -147,17 +148,20 @@ static bool find_hint(char command[static HINT_MAX], const struct ip_prefix *ran
 			.name = chain->name
 		};
 	}
-	return firewall_hint_open_range(command, &named, &net);
+	return walk->mark ? firewall_hint_open_pods(command, &named, &net)
+			  : firewall_hint_open_range(command, &named, &net);
 }
 
 /* Writes a message that says which chain drops pod traffic, with a command to fix it. `chain` is
  * NULL for iptables-legacy. If both do not fit in `hint`, we leave the chain's name out of the
  * message rather than truncate the command, which contains the name too. */
 static void describe_drop(struct hint *hint, const struct firewall *firewall,
-			  const struct firewall_chain *chain, size_t family, bool ufw)
+			  const struct firewall_chain *chain, size_t family,
+			  const struct firewall_walk *walk)
 {
 	char title[FIREWALL_TITLE_MAX], range[FIREWALL_RANGE_MAX], command[HINT_MAX];
-	bool fixed = find_hint(command, &firewall->want.ranges[family], chain, ufw);
+	bool fixed = find_hint(command, &firewall->want.ranges[family], chain, walk);
+	const char *what = walk->mark ? "visitors of published ports" : "pods' packets";
 
 	firewall_range_text(range, &firewall->want, family);
 	if (chain)
@@ -165,10 +169,12 @@ static void describe_drop(struct hint *hint, const struct firewall *firewall,
 	else
 		snprintf(title, sizeof(title), "FORWARD of ip%stables-legacy",
 			 family == FIREWALL_V6 ? "6" : "");
-	if (fixed && (hint_set(hint, command, "chain %s drops pods' packets", title) ||
-		      hint_set(hint, command, "a chain drops pods' packets")))
+	if (fixed && (hint_set(hint, command, "chain %s drops %s", title, what) ||
+		      hint_set(hint, command, "a chain drops %s", what)))
 		return;
-	if (chain && strcmp(chain->table, "firewalld") == 0)
+	if (walk->mark)
+		hint_set(hint, "", "chain %s drops %s: accept packets to %s", title, what, range);
+	else if (chain && strcmp(chain->table, "firewalld") == 0)
 		hint_set(hint, "",
 			 "chain %s drops pods' packets: add a firewalld policy that accepts "
 			 "packets from %s; 'weftctl trace' prints the commands",
@@ -185,18 +191,22 @@ static void look_for_drop(struct hint *hint, const struct firewall *firewall,
 			  const struct firewall_chain *chain, const struct firewall_legacy *legacy,
 			  size_t family)
 {
+	enum { ARRIVING, LEAVING, VISITING };
 	struct firewall_want want = firewall->want;
 
-	for (int direction = 0; direction < (want.transports ? 4 : 2) && !hint->text[0];
-	     direction++) {
-		struct firewall_walk walk;
+	for (int device = 0; device <= want.transports; device++) {
+		for (int way = ARRIVING; way <= (want.has_targets ? VISITING : LEAVING); way++) {
+			struct firewall_walk walk;
 
-		if (direction == 2)
-			memcpy(want.tunnel, WEFT_WG_NAME, sizeof(WEFT_WG_NAME));
-		firewall_walk_init(&walk, &want, family, direction % 2);
-		if (chain ? firewall_nft_drops(firewall->nl, chain, &walk)
-			  : firewall_legacy_drops(legacy, &walk))
-			describe_drop(hint, firewall, chain, family, walk.met_ufw);
+			firewall_walk_init(&walk, &want, family, way == LEAVING);
+			if (way == VISITING)
+				firewall_walk_as_visitor(&walk);
+			if (!hint->text[0] &&
+			    (chain ? firewall_nft_drops(firewall->nl, chain, &walk)
+				   : firewall_legacy_drops(legacy, &walk)))
+				describe_drop(hint, firewall, chain, family, &walk);
+		}
+		memcpy(want.tunnel, WEFT_WG_NAME, sizeof(WEFT_WG_NAME));
 	}
 }
 

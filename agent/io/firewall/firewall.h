@@ -31,9 +31,10 @@ struct log;
 enum { FIREWALL_V4, FIREWALL_V6, FIREWALL_FAMILIES };
 
 struct firewall_want {
-	bool open;       /* add our rules to chains that drop by default; if false, remove them */
-	bool conntrack;  /* the kernel has conntrack */
-	bool is_gateway; /* this node is the gateway of a route to an outside network */
+	bool open;        /* add our rules to chains that drop by default; if false, remove them */
+	bool conntrack;   /* the kernel has conntrack */
+	bool is_gateway;  /* this node is the gateway of a route to an outside network */
+	bool has_targets; /* a local pod is the target of a published port */
 	char tunnel[IFNAME_LEN_MAX + 1];
 	bool transports; /* pod traffic may use the WireGuard device as well as `tunnel` */
 	struct ip_prefix ranges[FIREWALL_FAMILIES]; /* the pod ranges; length 0 if unused */
@@ -204,6 +205,7 @@ struct firewall_walk {
 	struct firewall_range range;
 	char in[IFNAME_LEN_MAX + 1], out[IFNAME_LEN_MAX + 1];
 	uint32_t in_index, out_index;
+	uint32_t mark;
 	uint8_t protocol;
 	bool untracked; /* conntrack ignores the packet; otherwise its state is new */
 	uint16_t port;  /* the destination port */
@@ -218,6 +220,8 @@ struct firewall_walk {
  * the tunnel; otherwise from the tunnel to a local pod. */
 void firewall_walk_init(struct firewall_walk *walk, const struct firewall_want *want, size_t family,
 			bool leaving);
+/* Makes that packet a visitor's, which comes from the internet through the front node. */
+void firewall_walk_as_visitor(struct firewall_walk *walk);
 
 enum {
 	FIREWALL_DEPTH_MAX = 16, /* the deepest nesting of jumps, as in nftables */

@@ -25,8 +25,13 @@ struct purge {
 	const struct port_mappings *ports;
 	const struct conntrack_moves *moves;
 	struct conntrack_asked *asked;
+};
+
+struct deletion {
+	bool (*goes)(void *arg, const struct conntrack_entry *entry);
+	void *arg;
 	uint8_t family; /* the address family being dumped */
-	struct netlink_batch deletions;
+	struct netlink_batch batch;
 	struct err failure;
 };
 
@@ -143,75 +148,104 @@ static void copy_attr(struct nlmsghdr *message, const struct nlattr *attr)
 			     mnl_attr_get_payload(attr));
 }
 
+/* The labels are a bitmap of longs. */
+static bool has_label(const struct nlattr *labels, unsigned label)
+{
+	struct bytes bytes = attr_bytes(labels);
+	size_t at = label / (8 * sizeof(long)) * sizeof(long);
+	unsigned long word = 0;
+
+	if (at + sizeof(word) <= bytes.len)
+		memcpy(&word, (const uint8_t *)bytes.data + at, sizeof(word));
+	return word >> label % (8 * sizeof(long)) & 1;
+}
+
 static void visit_entry(void *arg, const struct nlmsghdr *entry)
 {
-	struct purge *purge = arg;
+	struct deletion *deletion = arg;
 	const struct nlattr *attrs[CTA_MAX + 1];
-	struct conntrack_tuple server;
 	struct nlmsghdr *message;
-	uint32_t pod;
 
 	attr_table(entry, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
 	if (!attrs[CTA_TUPLE_ORIG]) /* a deletion without a tuple would flush the whole table */
 		return;
-	server = decode_tuple(attrs[CTA_TUPLE_REPLY]);
-	pod = ip4_of(server.ip, purge->prefix6);
-	if (!has_handshake(server.protocol) && prefix_has(purge->asked->range, pod))
-		purge->asked->by_address[pod % ASKED_ADDRESSES] = true;
-	if (!is_stale(purge, decode_tuple(attrs[CTA_TUPLE_ORIG]), server))
+	if (!deletion->goes(deletion->arg, &(struct conntrack_entry){
+						   decode_tuple(attrs[CTA_TUPLE_ORIG]),
+						   decode_tuple(attrs[CTA_TUPLE_REPLY]),
+						   has_label(attrs[CTA_LABELS], CT_LABEL_VISIT),
+						   has_label(attrs[CTA_LABELS], CT_LABEL_EXIT) }))
 		return;
-	message = set_family(purge->family,
-			     netlink_batch_add(&purge->deletions, CTNETLINK | IPCTNL_MSG_CT_DELETE,
+	message = set_family(deletion->family,
+			     netlink_batch_add(&deletion->batch, CTNETLINK | IPCTNL_MSG_CT_DELETE,
 					       0, sizeof(struct nfgenmsg), netlink_name_text,
 					       "a connection"));
 	copy_attr(message, attrs[CTA_TUPLE_ORIG]);
 	copy_attr(message, attrs[CTA_ZONE]);
 	copy_attr(message, attrs[CTA_ID]);
-	netlink_batch_tolerate(&purge->deletions, ENOENT);
-	if (purge->deletions.n == DELETIONS_MAX)
-		(void)netlink_batch_run(&purge->deletions, &purge->failure);
+	netlink_batch_tolerate(&deletion->batch, ENOENT);
+	if (deletion->batch.n == DELETIONS_MAX)
+		(void)netlink_batch_run(&deletion->batch, &deletion->failure);
 }
 
 /* Deletes the stale entries of one address family. We dump all protocols, even if only
  * connectionless flows can be stale. The kernel's dump filter cannot express "not TCP", and a dump
  * per protocol would walk the whole table each time. */
-static int purge_family(struct purge *purge, struct netlink *reader, uint8_t family)
+static int delete_in_family(struct deletion *deletion, struct netlink *reader, uint8_t family)
 {
 	uint32_t buffer[16] = { 0 };
 	struct nlmsghdr *request =
 		netlink_request(buffer, CTNETLINK | IPCTNL_MSG_CT_GET, sizeof(struct nfgenmsg));
 	int result;
 
-	purge->family = family;
-	result = netlink_dump(reader, set_family(family, request), visit_entry, NULL, purge,
-			      &purge->failure);
-	return result < 0 ? result : netlink_batch_run(&purge->deletions, &purge->failure);
+	deletion->family = family;
+	result = netlink_dump(reader, set_family(family, request), visit_entry, NULL, deletion,
+			      &deletion->failure);
+	return result < 0 ? result : netlink_batch_run(&deletion->batch, &deletion->failure);
+}
+
+static int delete_entries(struct deletion deletion, bool ipv6, struct err *err)
+{
+	struct netlink reader = NETLINK_CLOSED, writer = NETLINK_CLOSED;
+
+	deletion.batch.nl = &writer;
+	if (netlink_open(&reader, NETLINK_NETFILTER, &deletion.failure) == 0 &&
+	    netlink_open(&writer, NETLINK_NETFILTER, &deletion.failure) == 0 &&
+	    delete_in_family(&deletion, &reader, AF_INET) == 0 && ipv6)
+		(void)delete_in_family(&deletion, &reader, AF_INET6);
+	netlink_batch_done(&deletion.batch);
+	netlink_close(&writer);
+	netlink_close(&reader);
+	*err = deletion.failure;
+	return -err->code;
+}
+
+int conntrack_delete(bool (*goes)(void *arg, const struct conntrack_entry *entry), void *arg,
+		     struct err *err)
+{
+	return delete_entries((struct deletion){ goes, arg }, true, err);
+}
+
+static bool is_purged(void *arg, const struct conntrack_entry *entry)
+{
+	struct purge *purge = arg;
+	uint32_t pod = ip4_of(entry->server.ip, purge->prefix6);
+
+	if (!has_handshake(entry->server.protocol) && prefix_has(purge->asked->range, pod))
+		purge->asked->by_address[pod % ASKED_ADDRESSES] = true;
+	return is_stale(purge, entry->client, entry->server);
 }
 
 int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct prefix48 prefix6,
 		    const struct port_mappings *ports, const struct conntrack_moves *moves,
 		    struct conntrack_asked *asked, struct err *err)
 {
-	struct netlink reader = NETLINK_CLOSED, writer = NETLINK_CLOSED;
-	struct purge purge = {
-		.n = n, .addresses = addresses, .prefix6 = prefix6, .ports = ports, .moves = moves
-	};
+	struct purge purge = { n, addresses, prefix6, ports, moves, asked };
 	bool ipv6 = !prefix48_is_none(prefix6) || !prefix48_is_none(moves->prefix6);
 
 	for (size_t i = 0; i < ports->n; i++)
 		if (ports->items[i].ip.len == 16)
 			ipv6 = true;
-	purge.asked = asked;
-	purge.deletions.nl = &writer;
-	if (netlink_open(&reader, NETLINK_NETFILTER, &purge.failure) == 0 &&
-	    netlink_open(&writer, NETLINK_NETFILTER, &purge.failure) == 0 &&
-	    purge_family(&purge, &reader, AF_INET) == 0 && ipv6)
-		(void)purge_family(&purge, &reader, AF_INET6);
-	netlink_batch_done(&purge.deletions);
-	netlink_close(&writer);
-	netlink_close(&reader);
-	*err = purge.failure;
-	return -err->code;
+	return delete_entries((struct deletion){ is_purged, &purge }, ipv6, err);
 }
 
 /* Reads the flows of both families that have these status bits. */

@@ -3,6 +3,7 @@
  * which user has a port open. */
 #include "io/netlink/netlink.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -504,43 +505,75 @@ void host_check_ipv6(struct netlink *route, const char *disabled_on, struct hint
 
 /* ---- finding out who is using a port */
 
-/* Returns the uid of the socket that listens at this port, or -1. */
-static long long find_port_user(const char *protocol, const char *family, uint16_t port)
+struct port_search {
+	const char *protocol;
+	uint16_t first, last;
+	bool is_for_others; /* skip connected sockets, and those on a loopback address */
+	/* The result, if `port` is not 0. */
+	uint16_t port;
+	long long uid;
+};
+
+/* The address is in hexadecimal, in words of the host's byte order. */
+static bool is_loopback(const char *address)
 {
-	char path[32], line[256];
+	uint32_t words[4] = { 0 };
+	int n = sscanf(address, "%8x%8x%8x%8x", &words[0], &words[1], &words[2], &words[3]);
+
+	if (n == 1)
+		return ntohl(words[0]) >> 24 == 127;
+	return words[0] == 0 && (ntohl(words[3]) == 1 || ntohl(words[3]) >> 24 == 127);
+}
+
+static void search_family(struct port_search *search, const char *family)
+{
+	char path[32], line[256], address[33];
 	unsigned found, state;
-	long long uid = -1, user;
+	long long user;
 	FILE *file;
 
-	snprintf(path, sizeof(path), "/proc/net/%s%s", protocol, family);
+	snprintf(path, sizeof(path), "/proc/net/%s%s", search->protocol, family);
 	file = fopen(path, "re");
-	while (file && uid < 0 && fgets(line, sizeof(line), file)) {
-		if (sscanf(line, "%*s %*[^:]:%x %*s %x %*s %*s %*s %lld", &found, &state, &user) !=
-		    3)
+	while (file && !search->port && fgets(line, sizeof(line), file)) {
+		if (sscanf(line, "%*s %32[^:]:%x %*s %x %*s %*s %*s %lld", address, &found, &state,
+			   &user) != 4)
 			continue;
 		/* The file lists listening sockets first. Stop at the first connection, because
 		 * there may be millions of them. */
-		if (*protocol == 't' && state != TCP_LISTEN)
+		if (*search->protocol == 't' && state != TCP_LISTEN)
 			break;
-		if (found == port)
-			uid = user;
+		if (found < search->first || found > search->last ||
+		    (search->is_for_others && (state == TCP_ESTABLISHED || is_loopback(address))))
+			continue;
+		search->port = (uint16_t)found;
+		search->uid = user;
 	}
 	if (file)
 		fclose(file);
-	return uid;
+}
+
+static struct port_search find_socket(struct port_search search)
+{
+	search_family(&search, "");
+	search_family(&search, "6");
+	return search;
+}
+
+uint16_t host_find_server(const char *protocol, uint16_t first, uint16_t last)
+{
+	return find_socket((struct port_search){ protocol, first, last, .is_for_others = true })
+		.port;
 }
 
 /* The message identifies the port's holder only by uid. Finding the program's name would mean
  * inspecting other users' processes, which weftd is not permitted to do. */
 void host_port_taken(const char *protocol, uint16_t port, struct err *err)
 {
-	long long uid = find_port_user(protocol, "", port);
+	struct port_search found = find_socket((struct port_search){ protocol, port, port });
 	char who[48] = "another program";
 
-	if (uid < 0)
-		uid = find_port_user(protocol, "6", port);
-	if (uid >= 0)
-		snprintf(who, sizeof(who), "a process with uid %lld", uid);
+	if (found.port)
+		snprintf(who, sizeof(who), "a process with uid %lld", found.uid);
 	err_refuse(err, EADDRINUSE, "%s holds port %u/%s ('ss -%capn sport = %u' shows it)", who,
 		   port, protocol, *protocol, port);
 }

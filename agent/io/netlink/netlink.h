@@ -695,6 +695,15 @@ struct conntrack_tuple {
 	uint8_t protocol;
 };
 
+struct conntrack_entry {
+	struct conntrack_tuple client, server;
+	bool is_visit, is_exit; /* it has CT_LABEL_VISIT, or CT_LABEL_EXIT */
+};
+
+/* Deletes the entries for which goes() returns true. Reads the whole conntrack table. */
+int conntrack_delete(bool (*goes)(void *arg, const struct conntrack_entry *entry), void *arg,
+		     struct err *err);
+
 /* ---- facts about the host (host.c, host_range.c) */
 
 /*
@@ -770,6 +779,8 @@ struct host_usage {
 };
 
 struct host_usage host_usage(void);
+/* Returns a port from `first` to `last` at which a program listens for other hosts, or 0. */
+uint16_t host_find_server(const char *protocol, uint16_t first, uint16_t last);
 /* Sets `err` to a message about who is using the port. `protocol` is "tcp" or "udp". */
 void host_port_taken(const char *protocol, uint16_t port, struct err *err);
 

@@ -928,6 +928,9 @@ static const struct row {
 	/* The node itself passes all policies, and its packets miss chain `policy_forward`. */
 	{ "check_nat", "a visitor is an outsider", HOST_PORTS | PLAIN_MACHINE | POLICY,
 	  { { SADDR, VISITOR }, { JUMP, .chain = "policy_request" } } },
+	/* `policy_forward` has seen the address that this visitor claimed. */
+	{ "check_nat", "a disguised visitor is an outsider", GATEWAY | POLICY | DUAL,
+	  { { SADDR, VISITOR }, { JUMP, .chain = "policy_request" } } },
 	/* This chain keeps translated packets away from Weft's ports. A client may happen to use
 	 * one of those as its source port, so let TCP replies through. UDP replies are not exempt:
 	 * a pod could send from the VXLAN port, and have the server reply with a forged tunnel
@@ -1063,7 +1066,7 @@ static void match_network(struct builder *b, uint32_t field, const struct step *
 		[PODS_DNS] =
 			ip_prefix_of_host(b->six ? overlay_ip_of(b) : ip_from4(WEFT_POD_GATEWAY)),
 		[HOSTS_DNS] = ip_prefix_of_host(ip_from4(WEFT_DNS_HOST)),
-		[VISITOR] = ip_prefix_of_host(ip_from4(WEFT_VISITOR)),
+		[VISITOR] = ip_prefix_of_host(access_visitor(b->six ? 16 : 4)),
 		[LOOPBACK] = { ip_from4(0x7f000000), 8 },
 		[POD_LINK_LOCAL] = { ip6_link_local(WEFT_POD_LINK_LOCAL), 128 },
 		[LINK_LOCAL] = { ip6_link_local(0), 10 },

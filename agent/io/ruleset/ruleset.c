@@ -148,6 +148,7 @@ static void follow_settings(struct ruleset *ruleset)
 		.conntrack = !ruleset->settings.lacks[NFT_PART_CONNTRACK],
 		.ranges = { ruleset->settings.range, ruleset->settings.range6 },
 		.is_gateway = ruleset->settings.is_gateway,
+		.has_targets = ruleset->settings.has_targets,
 		.allowed = &ruleset->settings.config->allowed,
 	};
 

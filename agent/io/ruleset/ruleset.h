@@ -153,6 +153,7 @@ struct ruleset_settings {
 	bool filtering;   /* some pod has a policy chain; ruleset.c sets this */
 	bool host_ports;  /* some pod has a hostPort; ruleset.c sets this */
 	bool is_gateway;  /* this node is the gateway of a route to an outside network */
+	bool has_targets; /* a local pod is the target of a published port */
 	bool is_router;   /* net.ipv4.ip_forward is on; ruleset.c sets this */
 	bool is_tolerant; /* conntrack's sysctls allow the fast path; ruleset.c sets this */
 	/* TABLE_LOCKED if other programs must be kept from changing the table, or else 0. ruleset.c

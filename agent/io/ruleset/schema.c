@@ -30,7 +30,8 @@ void ruleset_settings_fill(struct ruleset_settings *settings, const struct forwa
 	settings->nic = forward->accepts_native ? forward->tunnel.dev_ifindex : 0;
 	settings->transports = forward->wg.wanted;
 	settings->wg_port = forward->wg.wanted ? forward->wg.port : 0;
-	settings->is_gateway = false;
+	settings->has_targets = forward->has_targets;
+	settings->is_gateway = forward->n_internet > 0;
 	for (size_t i = 0; i < forward->n_gateways; i++)
 		settings->is_gateway |= forward->gateways[i].state == GATEWAY_HERE;
 }

@@ -90,16 +90,20 @@ static void match_bytes(struct nftnl_rule *rule, uint32_t offset, const void *da
 	nft_compare(rule, NFT_CMP_EQ, data, len);
 }
 
-static void match_packet(struct nftnl_rule *rule, const struct flow *flow, bool answer)
+static void match_packet(struct nftnl_rule *rule, const struct want_capture *want)
 {
-	uint16_t port = htons(flow->port);
+	const struct flow *flow = &want->flow;
+	uint16_t port = htons(want->public_port ?: flow->port);
 
 	nft_match_prefix(rule, IP_SADDR, NFT_CMP_EQ, ip_prefix_of_host(flow->from));
-	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, ip_prefix_of_host(flow->to));
+	if (want->public_port)
+		nft_match_local_destination(rule);
+	else
+		nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, ip_prefix_of_host(flow->to));
 	if (flow->protocol)
 		nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, flow->protocol);
 	if (port)
-		match_bytes(rule, answer ? SPORT : DPORT, &port, sizeof(port));
+		match_bytes(rule, want->answer ? SPORT : DPORT, &port, sizeof(port));
 }
 
 /* Matches VXLAN packets that carry the flow. The nftrace flag does not cross the tunnel, so we
@@ -203,7 +207,7 @@ static void put_chain(struct netlink_batch *batch, const struct chain *chain,
 	else if (chain->role == NFT_CAPTURE_TUNNEL)
 		match_tunnel(rule, want);
 	else if (chain->role == NFT_CAPTURE_PACKET)
-		match_packet(rule, &want->flow, want->answer);
+		match_packet(rule, want);
 	else
 		nft_match_direction(rule, IP_CT_DIR_REPLY);
 	if (chain->role <= NFT_CAPTURE_TUNNEL)

@@ -118,7 +118,8 @@ const char *page_json_status(const struct overview *overview, struct arena *aren
 	JSON_FIELD(json, status, more_faults);
 	JSON_FIELD(cJSON_AddObjectToObject(json, "encryption"), status->encryption, rule);
 	json_u64(json, "n_access",
-		 status->n_clients + status->n_routes + status->n_open_hosts + status->n_multicast);
+		 status->n_clients + status->n_routes + status->n_open_hosts + status->n_multicast +
+			 status->n_publications);
 	cJSON_AddBoolToObject(json, "flows", overview->has_flows);
 	/* Send only the number of warnings, because their text may contain pod names. */
 	json_u64(json, "n_warnings", status->n_warnings);
@@ -318,6 +319,7 @@ const char *page_json_access(const struct overview *overview, struct arena *aren
 	JSON_FIELD(json, status, clients);
 	JSON_FIELD(json, status, routes);
 	JSON_FIELD(json, status, open_hosts);
+	JSON_FIELD(json, status, publications);
 	for (size_t i = 0; i < status->n_multicast && has_room(&multicast); i++)
 		add_item(&multicast, json_of(&status->multicast[i]->base));
 	return print_tree(json, arena);

@@ -128,9 +128,19 @@ static const struct pb_field revoke_fields[] = {
 static const struct pb_table revoke_table = { &weft__peer__revoke__descriptor,
 					      FIELDS(revoke_fields) };
 
+#define RANGE_OF_PORTS Weft__Peer__PortRange, struct port_range
+static const struct pb_field port_range_fields[] = {
+	{ FIELD(RANGE_OF_PORTS, protocol, protocol), PB_NUMBER },
+	{ FIELD(RANGE_OF_PORTS, first, first), PB_NUMBER },
+	{ FIELD(RANGE_OF_PORTS, last, last), PB_NUMBER },
+	{ FIELD(RANGE_OF_PORTS, to, to), PB_NUMBER },
+};
+static const struct pb_table port_range_table = { &weft__peer__port_range__descriptor,
+						  FIELDS(port_range_fields) };
+
 #define ENTRY Weft__Peer__AccessEntry, struct access_entry
 static const struct pb_field entry_fields[] = {
-	{ FIELD(ENTRY, kind, kind), PB_NUMBER, .max = ACCESS_HOST },
+	{ FIELD(ENTRY, kind, kind), PB_NUMBER, .max = ACCESS_PORTS },
 	{ FIELD(ENTRY, scopes, scopes), PB_TEXT },
 	{ ARRAY(ENTRY, nodes, nodes, n_nodes), PB_UID },
 	{ FIELD(ENTRY, name, name), PB_TEXT },
@@ -139,6 +149,9 @@ static const struct pb_field entry_fields[] = {
 	{ FIELD(ENTRY, prefix, prefix.ip), PB_IP },
 	{ FIELD(ENTRY, prefix_len, prefix.len), PB_NUMBER, .max = 128 },
 	{ FIELD(ENTRY, vni, vni), PB_NUMBER },
+	{ FIELD(ENTRY, has_exit, has_exit), PB_BOOL },
+	{ FIELD(ENTRY, target, target), PB_TEXT },
+	{ ARRAY(ENTRY, ports, ports, n_ports), PB_MESSAGE, .table = &port_range_table },
 };
 static const struct pb_table entry_table = { &weft__peer__access_entry__descriptor,
 					     FIELDS(entry_fields) };

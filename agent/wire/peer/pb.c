@@ -40,6 +40,7 @@ static const struct protobuf_count counts[] = {
 	{ &weft__peer__config__descriptor, 43, TOKENS_MAX },
 	{ &weft__peer__config__descriptor, 44, ACCESS_ENTRIES_MAX },
 	{ &weft__peer__access_entry__descriptor, 3, ACCESS_GATEWAYS_MAX },
+	{ &weft__peer__access_entry__descriptor, 12, PORT_RANGES_MAX },
 	{ &weft__peer__query_body__descriptor, 19, ACCESS_ENTRIES_MAX },
 	{ &weft__peer__admission__descriptor, 5, MANAGERS_MAX },
 	{ &weft__peer__rows__descriptor, 2, FEED_PEERS_MAX },

@@ -170,6 +170,7 @@ enum docker_gateway docker_decode_bridges(const cJSON *container, const cJSON *n
 					  struct plugin_pod *ret)
 {
 	enum docker_gateway gateway = GATEWAY_WEFT;
+	bool has_other_gateway = false;
 	SCOPED_ARENA(arena);
 
 	JSON_FOR_EACH (network, networks) {
@@ -182,6 +183,7 @@ enum docker_gateway docker_decode_bridges(const cJSON *container, const cJSON *n
 				 arena_printf(&arena, LABEL_BRIDGE "%.12s",
 					      json_text_of(network, "Id")),
 				 json_text_of(settings, "IPAddress"));
+		has_other_gateway |= !cJSON_IsTrue(json_member(network, "Internal"));
 		if (strcmp(driver, "bridge") != 0 && strcmp(driver, "overlay") != 0)
 			continue; /* such as macvlan, which publishes no ports */
 		if (!cJSON_IsTrue(json_member(network, "Internal")))
@@ -189,6 +191,8 @@ enum docker_gateway docker_decode_bridges(const cJSON *container, const cJSON *n
 		else if (gateway == GATEWAY_WEFT)
 			gateway = GATEWAY_WEFT_BESIDE_BRIDGE;
 	}
+	if (has_other_gateway)
+		plugin_add_label(ret, LABEL_GATEWAY, "");
 	return gateway;
 }
 

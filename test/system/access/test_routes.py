@@ -229,7 +229,7 @@ def test_lost_ip_rule_is_repaired_and_nothing_leaks(rig):
 
 
 @pytest.mark.parametrize("words, code, sentence", [
-    ("0.0.0.0/0 via n2", 1, "would capture the pods' own range, 10.32.0.0/12"),
+    ("0.0.0.0/1 via n2", 1, "would capture the pods' own range, 10.32.0.0/12"),
     ("10.33.0.0/24 via n2", 1, "would capture the pods' own range"),
     ("169.254.169.254 via n2", 1, "link-local"),
     ("192.168.1.5/24 via n2", 2, "did you mean 192.168.1.0/24?"),

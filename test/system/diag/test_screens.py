@@ -23,7 +23,8 @@ SCREENS = ("status", "status -v", "status --all", "peers", "peers -v", "pods", "
            "events", "events --all", "doctor -v", "test {node}", "trace {pod}1 {pod}2", "test",
            "who {pod}2", "policy", "policy list", "policy explain {pod}1 {pod}2 80", "config",
            "set", "reload", "secret", "ipam", "leader", "version", "help", "names",
-           "client list", "route list", "multicast list", "flows", "forget nobody-{node}{node}")
+           "client list", "route list", "publish list", "multicast list", "flows",
+           "forget nobody-{node}{node}")
 # These print one sentence, or a command to paste.
 CHANGING = {"init", "token", "join", "leave", "attach", "detach", "rotate-key", "range", "ledger",
             "promote", "demote", "recover"}
@@ -73,6 +74,15 @@ def test_route_fits_80_columns(cluster):
     node.weftctl("route", "add", prefix, "via", ",".join(NAMES[1:]), "--namespace=monitoring,shop")
     text = on_terminal(node, "route list") + on_terminal(node, "status")
     node.weftctl("route", "remove", prefix)
+    assert long_lines(text) == []
+
+
+def test_published_ports_fit_80_columns(cluster):
+    node, ports = cluster.nodes[0], "25,443,8000-8010:9000,25565/udp"
+    text = on_terminal(node, f"publish {ports} app.kubernetes.io/name=kube-state-metrics "
+                       f"--namespace=monitoring via {NAMES[1]},{NAMES[2]}")
+    text += on_terminal(node, "publish list") + on_terminal(node, "status")
+    node.weftctl("publish", "remove", ports)
     assert long_lines(text) == []
 
 

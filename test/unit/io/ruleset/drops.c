@@ -27,6 +27,9 @@ static const char *const for_known_connections[] = {
 	"policy_exceptions: a pod's ICMP errors",
 };
 
+/* This rule of io/access stops errors about a visitor's packet, which needed an entry to get in. */
+static const char for_visitors[] = "discretion: a visitor hears only from the front node";
+
 struct review {
 	unsigned n_drops, n_unlisted;
 	const char *wanted; /* a listed rule to look for, or NULL */
@@ -79,7 +82,7 @@ static bool is_listed(const char *rule)
 	for (size_t i = 0; i < ARRAY_SIZE(for_known_connections); i++)
 		if (is_named(rule, for_known_connections[i]))
 			return true;
-	return false;
+	return is_named(rule, for_visitors);
 }
 
 static void review_rule(void *arg, const struct nft_rule *rule)
@@ -229,7 +232,9 @@ TEST(drops_of_clients_routes_and_multicast_need_no_conntrack_entry)
 {
 	const struct ip_prefix lan = { ip_from4(0xc0a80100), 24 },
 			       far = { ip_from4(0xc0a80200), 24 };
-	const struct want_client client = { "wf0", 0x0a200002, .n_routes = 1, .routes = &lan };
+	const struct want_client client = { "wf0", 0x0a200002, .n_routes = 1, .routes = &lan,
+					    .has_exit = true };
+	const struct want_publication web = { 1, 1, { { IPPROTO_TCP, 80, 80, 80 } } };
 	const struct want_access_route routes[] = { { { lan, GATEWAY_HERE } },
 						    { { far, GATEWAY_ELSEWHERE, 0x0a200041 } } };
 	const struct want_access want = { .range = { 0x0a200000, 12 },
@@ -239,7 +244,9 @@ TEST(drops_of_clients_routes_and_multicast_need_no_conntrack_entry)
 					  .n_clients = 1,
 					  .clients = &client,
 					  .n_routes = ARRAY_SIZE(routes),
-					  .routes = routes };
+					  .routes = routes,
+					  .front = { true, true, true, .inside = { 1, &lan },
+						     .n_publications = 1, .publications = &web } };
 	SCOPED_ARENA(arena);
 	struct netlink closed = NETLINK_CLOSED;
 	struct access_pass pass = { .want = &want, .arena = &arena };

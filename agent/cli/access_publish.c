@@ -1,0 +1,296 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* `weftctl publish`, `publish list` and `publish remove`, which open ports of a public node for
+ * containers on any node. */
+#include <poll.h>
+#include <stdlib.h>
+
+#include "cli/cli.h"
+#include "cli/print.h"
+#include "cni-shim/talk.h"
+#include "core/ledger/ledger.h"
+
+enum { CONFIRM_MS = 15000, POLL_MS = 250 };
+
+/* ---- reading the command line */
+
+static bool read_port(const char **text, uint16_t *ret)
+{
+	size_t digits = strspn(*text, "0123456789");
+	unsigned long port = digits > 0 && digits <= 5 ? strtoul(*text, NULL, 10) : 0;
+
+	*text += digits;
+	*ret = (uint16_t)port;
+	return port > 0 && port <= UINT16_MAX;
+}
+
+static bool skip(const char **text, const char *word)
+{
+	bool is_there = begins_with(*text, word);
+
+	*text += is_there ? strlen(word) : 0;
+	return is_there;
+}
+
+static bool read_span(const char **text, uint16_t *first, uint16_t *last)
+{
+	if (!read_port(text, first))
+		return false;
+	*last = *first;
+	return !skip(text, "-") || (read_port(text, last) && *last >= *first);
+}
+
+/* Reads FIRST[-LAST][:TO[-LAST]][/tcp|/udp], as Docker does. */
+static bool read_range(const char *text, struct port_range *ret)
+{
+	uint16_t to_last = 0;
+
+	if (!read_span(&text, &ret->first, &ret->last))
+		return false;
+	ret->to = ret->first;
+	if (skip(&text, ":") && !read_span(&text, &ret->to, &to_last))
+		return false;
+	ret->protocol = skip(&text, "/udp") ? PROTOCOL_UDP : PROTOCOL_TCP;
+	if (ret->protocol == PROTOCOL_TCP)
+		(void)skip(&text, "/tcp");
+	return !*text && ret->to + ret->last - ret->first <= UINT16_MAX &&
+	       (to_last <= ret->to || to_last - ret->to == ret->last - ret->first);
+}
+
+static struct access_entry read_ports(const struct call *call)
+{
+	struct access_entry entry = { ACCESS_PORTS };
+
+	for (char *rest = arena_strdup(call->arena, call->arg), *text;
+	     (text = strsep(&rest, ","));) {
+		struct port_range *range = &entry.ports[entry.n_ports];
+
+		if (entry.n_ports++ == PORT_RANGES_MAX)
+			die(call, EXIT_USAGE, "give at most %d ports or ranges", PORT_RANGES_MAX);
+		if (!read_range(text, range))
+			die(call, EXIT_USAGE,
+			    "expected ports like 443, 53/udp, 8000-8010 or 80:8080, got '%.40s'",
+			    text);
+		if (range->to != range->first && range->last - range->first >= SHIFTED_PORTS_MAX)
+			die(call, EXIT_USAGE, "%s: a range of more than %d ports cannot be mapped",
+			    text, SHIFTED_PORTS_MAX);
+		for (const struct port_range *other = entry.ports; other < range; other++)
+			if (port_ranges_overlap(*other, *range))
+				die(call, EXIT_USAGE, "%s: each port can be given only once", text);
+	}
+	return entry;
+}
+
+static void read_target(const struct call *call, struct access_entry *entry)
+{
+	const char *target = call->args[1], *list = target;
+	bool is_selector = strchr(target, '=');
+	bool is_valid =
+		*target && strlen(target) <= NAME_LEN_MAX &&
+		!target[strspn(target, is_selector ? TEXT_ALNUM "._-/=," : TEXT_ALNUM "._-")];
+
+	while (is_valid && is_selector && *list)
+		is_valid = access_next_scope(&list, entry->target) &&
+			   strchr(entry->target + 1, '=');
+	if (!is_valid)
+		die(call, EXIT_USAGE, "expected a name, or labels like app=web, got '%.80s'",
+		    target);
+	strcpy(entry->target, target);
+	access_read_scopes(call, entry);
+	if (strchr(entry->scopes, ','))
+		die(call, EXIT_USAGE, "give only one network or namespace");
+}
+
+/* ---- asking the front nodes whether they have opened the ports */
+
+/* Returns NULL if the node does not confirm that version of the ledger in time. */
+static const Weft__Local__QueryNode *await_node(const struct call *call, const char *name,
+						uint64_t version, int64_t end_ms)
+{
+	bool is_here = strcmp(client_ask_status(call, 0)->name, name) == 0;
+
+	for (;; poll(NULL, 0, POLL_MS)) {
+		const Weft__Local__QueryNode *node = access_ask_node(call, name, is_here);
+
+		if (node && node->ports_version >= version)
+			return node;
+		if (talk_now_ms() > end_ms)
+			return NULL;
+	}
+}
+
+static bool has_port(const struct access_entry *entry, uint32_t protocol, uint32_t port)
+{
+	for (size_t i = 0; entry && i < entry->n_ports; i++)
+		if (port_range_has(entry->ports[i], (uint8_t)protocol, (uint16_t)port))
+			return true;
+	return false;
+}
+
+/* Removes the ports that were not there before, and brings back the earlier nodes. */
+static void undo(const struct call *call, const struct ledger_config *before,
+		 const struct access_entry *added)
+{
+	const struct access_entry *old = entries_find(before, added),
+				  *front = entries_front(before);
+	struct access_entry new = { ACCESS_PORTS };
+
+	for (size_t i = 0; i < added->n_ports; i++)
+		if (!has_port(old, added->ports[i].protocol, added->ports[i].first))
+			new.ports[new.n_ports++] = added->ports[i];
+	if (new.n_ports > 0)
+		access_remove(call, &new);
+	if (front)
+		access_add(call, old ?: front);
+}
+
+static void confirm(const struct call *call, const struct ledger_config *before,
+		    const struct access_entry *added)
+{
+	struct rows rows = ledger_fetch(call);
+	const struct access_entry *front = entries_front(rows.config);
+	int64_t end_ms = talk_now_ms() + CONFIRM_MS;
+
+	for (size_t i = 0; front && i < front->n_nodes; i++) {
+		const char *name = access_node_name(&rows, &front->nodes[i]);
+		const Weft__Local__QueryNode *node =
+			name ? await_node(call, name, rows.config->changed, end_ms) : NULL;
+
+		if (name && !node)
+			show_error("%s does not answer; it will open the ports when it is back",
+				   name);
+		if (!node ||
+		    (!*node->detail && !has_port(added, node->taken_protocol, node->taken_port)))
+			continue;
+		undo(call, before, added);
+		if (*node->detail)
+			die(call, EXIT_FAILED, "%s cannot open the ports: %s", name, node->detail);
+		die(call, EXIT_FAILED,
+		    "port %u/%s is already in use on %s, so nothing was published",
+		    node->taken_port, protocol_name((uint8_t)node->taken_protocol), name);
+	}
+}
+
+/* ---- the verbs */
+
+static void print_result(const struct call *call, const struct access_entry *added)
+{
+	const Weft__Local__Status *status = client_ask_status(call, 0);
+
+	for (size_t i = 0; i < status->n_publications; i++) {
+		const Weft__Local__Publication *one = status->publications[i];
+
+		if (strcmp(one->target, added->target) != 0 ||
+		    strcmp(one->route->scopes, added->scopes) != 0)
+			continue;
+		show_sentence("%s of %s now lead%s to %s",
+			      arena_printf(call->arena, "port%s %s", plural(added->n_ports),
+					   call->arg),
+			      one->route->gateways[0]->node, added->n_ports == 1 ? "s" : "",
+			      *one->targets ? one->targets : one->target);
+		if (*one->unrouted)
+			access_note_unrouted(one->unrouted);
+		else if (*one->why)
+			show_error("visitors are refused for now: %s", one->why);
+	}
+}
+
+static enum exit_status run_publish(const struct call *call)
+{
+	struct access_entry entry = read_ports(call);
+	struct rows rows;
+
+	read_target(call, &entry);
+	if (call->args[2] && (!call->args[3] || strcmp(call->args[2], "via") != 0))
+		die(call, EXIT_USAGE,
+		    "usage: weftctl publish PORTS TARGET --network NAME via NODES");
+	rows = ledger_fetch(call);
+	if (call->args[2])
+		access_read_nodes(call, &rows, call->args[3], &entry);
+	access_add(call, &entry);
+	confirm(call, rows.config, &entry);
+	if (call->json) {
+		json_end(call, json_with("added", call->arg));
+		return EXIT_OK;
+	}
+	print_result(call, &entry);
+	access_note_front(&rows, &entry);
+	access_note_empty_networks(call, &entry);
+	return EXIT_OK;
+}
+
+const struct verb verb_publish = {
+	.name = "publish",
+	.arg = "PORTS TARGET [via NODES]",
+	.options = { "network", "namespace" },
+	.summary = "open ports of a public node for a container anywhere",
+	.help = "Sends the visitors of a public node's ports to a container, wherever it runs.\n"
+		"The container sees each visitor's own address. Run this on a manager.\n\n"
+		"PORTS is a comma-separated list, such as 25,443,25565/udp. An item can be a\n"
+		"range, as in 8000-8010, and can lead to another port, as in 80:8080.\n\n"
+		"TARGET is the name of a container or a Compose service, or labels such as\n"
+		"app=web,tier=front. If several containers match, they share the visitors.\n\n"
+		"NODES is the public node, followed by up to three standbys, with commas. All\n"
+		"published ports and exits share this list, so you need to give it only once.\n\n"
+		"Options:\n"
+		"  --network NAME  The container network that the target is on.\n"
+		"  --namespace NS  The target's Kubernetes namespace.\n",
+	.run = run_publish,
+};
+
+static enum exit_status run_list(const struct call *call)
+{
+	const Weft__Local__Status *status = client_ask_status(call, 0);
+	struct table table = { call->arena };
+
+	if (call->json) {
+		json_end(call, JSON_FIELD(cJSON_CreateObject(), status, publications));
+		return EXIT_OK;
+	}
+	for (size_t i = 0; i < status->n_publications; i++) {
+		const Weft__Local__Publication *one = status->publications[i];
+
+		print_table_cell(&table, "PORTS", "%s", one->ports);
+		print_table_cell(&table, "VIA", "%s",
+				 access_gateways_text(call->arena, one->route));
+		print_table_cell(&table, "TARGET", "%s", one->target);
+		print_table_cell(&table, "IN", "%s", one->route->scopes);
+		print_table_cell(&table, "LEADS TO", "%s", *one->why ? one->why : one->targets)
+			->colour = *one->why ? SHOW_BAD : SHOW_PLAIN;
+	}
+	if (status->n_publications == 0)
+		show_line("no ports are published; see 'weftctl publish --help'");
+	else
+		print_table_end(&table);
+	return EXIT_OK;
+}
+
+const struct verb verb_publish_list = {
+	.name = "publish list",
+	.summary = "list the published ports and their targets",
+	.help = "Shows the ports of 'weftctl publish', their public node and its standbys (VIA),\n"
+		"and the containers that they lead to, or why there are none.\n",
+	.run = run_list,
+};
+
+static enum exit_status run_remove(const struct call *call)
+{
+	struct access_entry entry = read_ports(call);
+
+	access_remove(call, &entry);
+	if (call->json)
+		json_end(call, json_with("removed", call->arg));
+	else
+		show_line("port%s %s %s closed", plural(entry.n_ports), call->arg,
+			  entry.n_ports == 1 ? "is" : "are");
+	return EXIT_OK;
+}
+
+const struct verb verb_publish_remove = {
+	.name = "publish remove",
+	.arg = "PORTS",
+	.summary = "close published ports",
+	.help = "Closes ports that were opened with 'weftctl publish', and cuts their\n"
+		"connections. Give them as 'weftctl publish list' shows them. Run this on a\n"
+		"manager.\n",
+	.run = run_remove,
+};

@@ -1,0 +1,240 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the targets of each published port. A front node needs those of the whole cluster, to send
+ * visitors there. Every node needs its own, to admit those visitors. */
+#include "core/access/private.h"
+
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/siphash.h"
+#include "base/text.h"
+#include "core/api/query_result.h"
+
+/* ---- which pods are targets */
+
+static bool has_labels(const struct held_identity *identity, const char *selector)
+{
+	char term[NAME_LEN_MAX + 1];
+
+	while (access_next_scope(&selector, term)) {
+		char *value = term + strcspn(term, "=");
+		const char *found;
+
+		if (*value)
+			*value++ = '\0';
+		found = identity_label(identity, term);
+		if (!found || strcmp(found, value) != 0)
+			return false;
+	}
+	return true;
+}
+
+/* A container is a target only at the interface from which it sends. */
+bool ports_is_target(const struct access_entry *entry, const struct named_pod *pod)
+{
+	char label[sizeof(LABEL_NAME) + NAME_LEN_MAX] = LABEL_NAME;
+
+	if (pod->address != pod->ip || !scope_has_container(entry->scopes, pod->identity))
+		return false;
+	if (strchr(entry->target, '='))
+		return has_labels(pod->identity, entry->target);
+	memcpy(label + strlen(LABEL_NAME), entry->target, sizeof(entry->target));
+	return identity_label(pod->identity, label) || strcmp(pod->name, entry->target) == 0;
+}
+
+static uint16_t find_public_port(const struct access_entry *entry, const struct flow *flow)
+{
+	for (size_t i = 0; i < entry->n_ports; i++) {
+		struct port_range ports = entry->ports[i];
+		uint16_t port = (uint16_t)(flow->port - ports.to + ports.first);
+
+		if (port_range_has(ports, flow->protocol, port))
+			return port;
+	}
+	return 0;
+}
+
+uint16_t ports_of_flow(const struct access_ctx *ctx, const struct flow *flow)
+{
+	struct ip to = flow_end_twin(ctx->policy, &flow->to, 4);
+	struct named_pod pod = { ip_to4(&to) - 1 };
+
+	if (!front_is_internet(ctx, &flow->from) ||
+	    !prefix_has(ctx->settings->range, ip_to4(&to)) || !names_next_pod(ctx->policy, &pod) ||
+	    pod.ip != ip_to4(&to))
+		return 0;
+	FOR_EACH_ENTRY (entry, &ctx->view->config)
+		if (find_public_port(entry, flow) && ports_is_target(entry, &pod))
+			return find_public_port(entry, flow);
+	return 0;
+}
+
+/* A node that has not been probed yet is as good as any. */
+static enum gateway_health health_of(const struct access_ctx *ctx, const struct uid *node)
+{
+	enum gateway_health health = routes_health_of(ctx, node);
+
+	return health == GATEWAY_UNTESTED ? GATEWAY_ANSWERS : health;
+}
+
+bool ports_is_down(const struct access_ctx *ctx, const struct named_pod *pod)
+{
+	return health_of(ctx, pod->node) == GATEWAY_DEAD;
+}
+
+/* ---- noticing that a target's node fails or returns */
+
+static void watch_node(struct access_ctx *ctx, const struct uid *node)
+{
+	struct front *front = &ctx->front;
+
+	for (size_t i = 0; i < front->n_watched; i++)
+		if (uid_eq(&front->watched[i].uid, node))
+			return;
+	*VEC_PUSH(front->watched, front->n_watched, front->cap_watched) =
+		(struct watched_node){ *node, health_of(ctx, node) };
+}
+
+bool ports_run(struct access_ctx *ctx)
+{
+	for (size_t i = 0; i < ctx->front.n_watched; i++)
+		if (ctx->front.watched[i].health != health_of(ctx, &ctx->front.watched[i].uid))
+			return true;
+	return false;
+}
+
+/* ---- the desired state */
+
+static void add_address(struct scope_addresses *list, uint32_t address)
+{
+	*VEC_PUSH(list->items, list->n, list->cap) = address;
+}
+
+/* New visitors go to the healthiest targets. Those who are connected keep theirs until its node is
+ * down, and even then if there is no other. */
+static void list_targets(struct access_ctx *ctx, const struct access_entry *entry,
+			 struct want_publication *want)
+{
+	struct scope_addresses local = { 0 }, chosen = { 0 }, up = { 0 }, all = { 0 };
+	enum gateway_health best = GATEWAY_JUST_SILENT;
+
+	for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);) {
+		enum gateway_health health;
+
+		if (!ports_is_target(entry, &pod) || front_lacks_route(pod.identity))
+			continue;
+		if (uid_eq(pod.node, &ctx->settings->uid))
+			add_address(&local, pod.ip);
+		if (!ctx->want.front.is_listed)
+			continue;
+		watch_node(ctx, pod.node);
+		health = health_of(ctx, pod.node);
+		add_address(&all, pod.ip);
+		if (health > GATEWAY_DEAD)
+			add_address(&up, pod.ip);
+		if (health > best) {
+			best = health;
+			chosen.n = 0;
+		}
+		if (health == best && chosen.n < TARGETS_MAX)
+			add_address(&chosen, pod.ip);
+	}
+	want->local = scope_finish_list(&local, &ctx->arena);
+	want->chosen = scope_finish_list(&chosen, &ctx->arena);
+	want->kept = scope_finish_list(up.n ? &up : &all, &ctx->arena);
+	free(up.n ? all.items : up.items);
+}
+
+/* The ports that are in use although no socket may show it. */
+static void list_reserved(struct access_ctx *ctx, struct want_front *want)
+{
+	const struct config *settings = ctx->settings;
+	const struct pods *pods = &ctx->ipam->pods;
+	const uint16_t own[] = { settings->vxlan_port, settings->wg_port, ctx->want.hub.port,
+				 ctx->want.multicast_port };
+	size_t n = ARRAY_SIZE(own);
+	struct host_port *all;
+
+	for (size_t i = 0; i < pods->n; i++)
+		n += pods->items[i]->caps.n_ports;
+	want->reserved = all = arena_array(&ctx->arena, n, sizeof(*all));
+	for (size_t i = 0; i < ARRAY_SIZE(own); i++)
+		all[want->n_reserved++] = (struct host_port){ .protocol = PROTOCOL_UDP, own[i] };
+	for (size_t i = 0; i < pods->n; i++)
+		for (size_t k = 0; k < pods->items[i]->caps.n_ports; k++)
+			if (!ip_is_loopback4(&pods->items[i]->caps.ports[k].host_ip))
+				all[want->n_reserved++] = pods->items[i]->caps.ports[k];
+}
+
+static void list_hosts(struct access_ctx *ctx, struct want_front *want)
+{
+	struct ip_prefix *all = arena_array(&ctx->arena, 2 * ctx->front.n_watched, sizeof(*all));
+
+	want->hosts.items = all;
+	for (size_t i = 0; i < ctx->front.n_watched; i++) {
+		const struct member *member =
+			members_by_uid(&ctx->route->member->members, &ctx->front.watched[i].uid);
+		struct member_body body;
+
+		if (!member || uid_eq(&member->uid, &ctx->settings->uid))
+			continue;
+		gossip_body(ctx->route->member, member, &body);
+		if (ip_is_public(&body.vtep_ip))
+			all[want->hosts.n++] = ip_prefix_of_host(body.vtep_ip);
+		if (ip_is_public(&body.other_ip))
+			all[want->hosts.n++] = ip_prefix_of_host(body.other_ip);
+	}
+}
+
+static uint32_t id_of(const struct access_entry *entry)
+{
+	struct siphash hash;
+
+	siphash_init(&hash, (const uint8_t[16]){ 0 });
+	siphash_update(&hash, entry->scopes, strlen(entry->scopes) + 1);
+	siphash_update(&hash, entry->target, strlen(entry->target));
+	return (uint32_t)siphash_final(&hash);
+}
+
+void ports_want(struct access_ctx *ctx)
+{
+	const struct ledger_config *config = &ctx->view->config;
+	struct want_front *front = &ctx->want.front;
+	struct want_publication *all = arena_array(&ctx->arena, config->n_access, sizeof(*all));
+	bool has_targets = false;
+
+	ctx->front.n_watched = 0;
+	front->version = config->changed;
+	front->publications = all;
+	FOR_EACH_ENTRY (entry, config) {
+		struct want_publication *want = &all[front->n_publications];
+
+		if (entry->kind != ACCESS_PORTS)
+			continue;
+		front->n_publications++;
+		want->id = id_of(entry);
+		want->n_ports = entry->n_ports;
+		memcpy(want->ports, entry->ports, sizeof(want->ports));
+		list_targets(ctx, entry, want);
+		has_targets |= want->local.n > 0;
+	}
+	if (has_targets != ctx->route->forwarding.has_targets)
+		route_node_changed(ctx->route);
+	ctx->route->forwarding.has_targets = has_targets;
+	if (!front->is_listed)
+		return;
+	list_reserved(ctx, front);
+	list_hosts(ctx, front);
+}
+
+/* ---- answering weftctl */
+
+void ports_describe(struct access_ctx *ctx, struct query_facts *ret)
+{
+	const struct access_report *report = ctx->report;
+
+	if (!report)
+		return;
+	ret->ports = report->ports;
+	ret->detail = out_text(ctx->out, "%.*s", QUERY_TEXT_MAX, report->error[ACCESS_ROUTE]);
+}

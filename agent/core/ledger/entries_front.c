@@ -1,0 +1,246 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Changes the ledger's entries for exits and published ports. Unlike other entries, these grow and
+ * shrink: a command adds or removes some networks or ports, and leaves the others. All of them list
+ * the same nodes, because WireGuard accepts an address of the internet from only one peer.
+ */
+#include "core/ledger/private.h"
+
+#include <stdlib.h>
+
+#include "base/text.h"
+#include "base/xalloc.h"
+#include "core/api/mutants.h"
+
+const struct access_entry *entries_front(const struct ledger_config *config)
+{
+	FOR_EACH_ENTRY (entry, config)
+		if (access_uses_front(entry))
+			return entry;
+	return NULL;
+}
+
+const char *entries_port_text(char text[static TEXT_ENTRY_MAX], struct port_range ports)
+{
+	char last[TEXT_ENTRY_MAX] = "", to[TEXT_ENTRY_MAX] = "";
+
+	if (ports.last != ports.first)
+		text_line(last, "-%u", ports.last);
+	if (ports.to != ports.first)
+		text_line(to, ":%u", ports.to);
+	text_line(text, "%u%s%s%s", ports.first, last, to,
+		  ports.protocol == PROTOCOL_UDP ? "/udp" : "");
+	return text;
+}
+
+/* ---- the front nodes */
+
+/* Whether the front nodes stay as they are, or the new list has one of them. In both cases the
+ * operator knows of them. */
+static bool continues_front(const struct ledger *ledger, const struct access_entry *old,
+			    const struct access_entry *new)
+{
+	bool has_member = false;
+
+	for (size_t i = 0; i < old->n_nodes; i++) {
+		if (access_has_node(new, &old->nodes[i]))
+			return true;
+		has_member |= ledger_member(ledger, &old->nodes[i]) != NULL;
+	}
+	return !has_member;
+}
+
+static void choose_nodes(const struct ledger *ledger, struct access_entry *new, struct reply *reply)
+{
+	const struct access_entry *front = entries_front(&ledger->config);
+	const struct access_entry *same = entries_find(&ledger->config, new);
+
+	for (size_t i = 0; i < new->n_nodes; i++)
+		if (RULE(front_is_member, !ledger_member(ledger, &new->nodes[i])))
+			return ledger_reply(reply, OUTCOME_DENIED,
+					    "that node is not in the cluster");
+	if (RULE(front_is_named, new->n_nodes == 0 && !front))
+		return ledger_reply(reply, OUTCOME_DENIED,
+				    "name the public node, as in 'via NODE'");
+	if (new->n_nodes == 0 && front) {
+		new->n_nodes = front->n_nodes;
+		memcpy(new->nodes, front->nodes, sizeof(new->nodes));
+	}
+	FOR_EACH_ENTRY (entry, &ledger->config)
+		if (access_uses_front(entry) && entry != same &&
+		    RULE(front_is_shared, !continues_front(ledger, entry, new)))
+			return ledger_reply(
+				reply, OUTCOME_DENIED,
+				"all exits and published ports use one public node at a "
+				"time: name it too, as in 'via NEW,OLD', to move them");
+}
+
+/* ---- exits */
+
+static bool append_scope(char scopes[static NAME_LEN_MAX + 1], const char *scope)
+{
+	size_t len = strlen(scopes);
+
+	if (len + 1 + strlen(scope) > NAME_LEN_MAX)
+		return false;
+	if (len > 0)
+		scopes[len++] = ',';
+	memcpy(scopes + len, scope, strlen(scope) + 1);
+	return true;
+}
+
+/* Appends those scopes of `from` that `except` does not have. Returns false if they do not fit. */
+static bool append_scopes(struct access_entry *to, const struct access_entry *from,
+			  const struct access_entry *except)
+{
+	struct access_entry one = { 0 };
+
+	for (const char *list = from->scopes; access_next_scope(&list, one.scopes);)
+		if (!entries_share_scope(&one, except) && !append_scope(to->scopes, one.scopes))
+			return false;
+	return true;
+}
+
+static void merge_exit(const struct access_entry *old, struct access_entry *new,
+		       struct reply *reply)
+{
+	struct access_entry asked = *new;
+
+	memcpy(new->scopes, old->scopes, sizeof(new->scopes));
+	if (RULE(exit_has_room, !append_scopes(new, &asked, old)))
+		ledger_reply(reply, OUTCOME_DENIED, "the exit has no room for more networks");
+}
+
+/* A request without scopes removes them all. */
+static bool subtract_exit(struct access_entry *entry, const struct access_entry *asked)
+{
+	struct access_entry old = *entry;
+
+	*entry->scopes = '\0';
+	if (*asked->scopes)
+		(void)append_scopes(entry, &old, asked);
+	return strcmp(entry->scopes, old.scopes) != 0;
+}
+
+/* ---- ports */
+
+static bool is_valid(struct port_range ports)
+{
+	int width = ports.last - ports.first;
+
+	return (ports.protocol == PROTOCOL_TCP || ports.protocol == PROTOCOL_UDP) &&
+	       ports.first > 0 && width >= 0 && ports.to > 0 && ports.to + width <= UINT16_MAX &&
+	       (ports.to == ports.first || width < SHIFTED_PORTS_MAX);
+}
+
+static bool is_same_range(struct port_range a, struct port_range b)
+{
+	return a.protocol == b.protocol && a.first == b.first && a.last == b.last;
+}
+
+/* Removes the ranges that `asked` has too. Returns how many those were. */
+static size_t subtract_ports(struct access_entry *entry, const struct access_entry *asked)
+{
+	size_t n_before = entry->n_ports;
+
+	entry->n_ports = 0;
+	for (size_t i = 0; i < n_before; i++) {
+		bool goes = false;
+
+		for (size_t k = 0; k < asked->n_ports; k++)
+			goes |= is_same_range(entry->ports[i], asked->ports[k]);
+		if (!goes)
+			entry->ports[entry->n_ports++] = entry->ports[i];
+	}
+	return n_before - entry->n_ports;
+}
+
+static void check_is_free(const struct access_entry *holder, struct port_range ports,
+			  struct reply *reply)
+{
+	for (size_t i = 0; i < holder->n_ports; i++)
+		if (RULE(port_is_free, port_ranges_overlap(holder->ports[i], ports)))
+			ledger_reply(reply, OUTCOME_DENIED,
+				     "port %s is already published for %.100s; remove it first",
+				     entries_port_text(TEXT_BUF(ENTRY), holder->ports[i]),
+				     holder->target);
+}
+
+/* The new ranges go last, where io/access expects them. `old` is NULL for a new target. */
+static void merge_ports(const struct ledger *ledger, const struct access_entry *old,
+			struct access_entry *new, struct reply *reply)
+{
+	struct access_entry asked = *new;
+
+	if (RULE(ports_are_whole, asked.n_ports == 0 || !*asked.target || !*asked.scopes ||
+					  strchr(asked.scopes, ',')))
+		return ledger_reply(reply, OUTCOME_DENIED,
+				    "give some ports, a target, and one network or namespace");
+	new->n_ports = old ? old->n_ports : 0;
+	if (old)
+		memcpy(new->ports, old->ports, sizeof(new->ports));
+	(void)subtract_ports(new, &asked);
+	for (size_t i = 0; i < asked.n_ports && reply->outcome == OUTCOME_OK; i++) {
+		if (RULE(ports_are_valid, !is_valid(asked.ports[i])))
+			return ledger_reply(reply, OUTCOME_DENIED, "these ports are not valid");
+		if (RULE(ports_have_room, new->n_ports == PORT_RANGES_MAX))
+			return ledger_reply(reply, OUTCOME_DENIED,
+					    "a target can have %d ports or ranges",
+					    PORT_RANGES_MAX);
+		check_is_free(new, asked.ports[i], reply);
+		FOR_EACH_ENTRY (entry, &ledger->config)
+			if (entry != old)
+				check_is_free(entry, asked.ports[i], reply);
+		new->ports[new->n_ports++] = asked.ports[i];
+	}
+}
+
+/* ---- changing the list */
+
+void entries_front_prepare(const struct ledger *ledger, struct access_entry *new,
+			   struct reply *reply)
+{
+	const struct access_entry *old = entries_find(&ledger->config, new);
+
+	choose_nodes(ledger, new, reply);
+	if (reply->outcome != OUTCOME_OK)
+		return;
+	if (new->kind == ACCESS_PORTS)
+		merge_ports(ledger, old, new, reply);
+	else if (old)
+		merge_exit(old, new, reply);
+}
+
+bool entries_front_remove(struct ledger *ledger, const struct access_entry *asked,
+			  struct reply *reply)
+{
+	struct ledger_config config = ledger->config;
+	struct access_entry *list = xcalloc(config.n_access + 1, sizeof(*list));
+	size_t n_removed = 0;
+
+	config.access = list;
+	config.n_access = 0;
+	FOR_EACH_ENTRY (old, &ledger->config) {
+		struct access_entry entry = *old;
+
+		if (entry.kind == asked->kind)
+			n_removed += entry.kind == ACCESS_EXIT ? subtract_exit(&entry, asked)
+							       : subtract_ports(&entry, asked);
+		if (entry.kind != asked->kind ||
+		    (entry.kind == ACCESS_EXIT ? *entry.scopes != '\0' : entry.n_ports > 0))
+			list[config.n_access++] = entry;
+	}
+	if (RULE(front_removes_what_exists, n_removed == 0 || n_removed < asked->n_ports)) {
+		ledger_reply(
+			reply, OUTCOME_DENIED, "%s",
+			asked->kind == ACCESS_EXIT
+				? "there is no such exit; see 'weftctl route list'"
+				: "not all of these ports are published so; see 'weftctl publish "
+				  "list'");
+	} else {
+		config.changed = ++ledger->version;
+		ledger_put_config(ledger, &config);
+	}
+	free(list);
+	return reply->outcome == OUTCOME_OK;
+}

@@ -1,0 +1,119 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reports the published ports with their targets, and the containers that a published port or an
+ * exit cannot serve. */
+#include "core/status/private.h"
+
+enum { NAMED_MAX = 8 };
+
+struct names {
+	size_t n;
+	const char *text;
+};
+
+static void add_name(struct status_ctx *ctx, struct names *names, const char *name)
+{
+	if (names->n < NAMED_MAX)
+		names->text = out_text(ctx->out, "%s%s%s", names->n ? names->text : "",
+				       names->n ? ", " : "", name);
+	names->n++;
+}
+
+static const char *names_text(struct status_ctx *ctx, const struct names *names)
+{
+	if (names->n <= NAMED_MAX)
+		return names->n ? names->text : "";
+	return out_text(ctx->out, "%s and %zu more", names->text, names->n - NAMED_MAX);
+}
+
+static const char *pod_text(struct status_ctx *ctx, const struct named_pod *pod)
+{
+	return out_text(ctx->out, "%s on %s", pod->name, node_name_of(ctx->node, pod->node));
+}
+
+static void find_targets(struct status_ctx *ctx, const struct access_entry *entry,
+			 Weft__Local__Publication *ret)
+{
+	struct names up = { 0 }, down = { 0 }, unrouted = { 0 };
+
+	for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);)
+		if (ports_is_target(entry, &pod))
+			add_name(ctx,
+				 front_lacks_route(pod.identity)    ? &unrouted
+				 : ports_is_down(ctx->access, &pod) ? &down
+								    : &up,
+				 pod_text(ctx, &pod));
+	ret->targets = names_text(ctx, &up);
+	ret->unrouted = names_text(ctx, &unrouted);
+	if (up.n > 0)
+		return;
+	if (unrouted.n > 0)
+		ret->why = out_text(ctx->out, "%s: no default route through Weft", ret->unrouted);
+	else if (down.n > 0)
+		ret->why = out_text(ctx->out, "%s: the node is down", names_text(ctx, &down));
+	else
+		ret->why = out_text(ctx->out, "nothing %s %s runs in %s",
+				    strchr(entry->target, '=') ? "with" : "called", entry->target,
+				    entry->scopes);
+}
+
+static Weft__Local__Publication *publication_of(struct status_ctx *ctx,
+						const struct access_entry *entry)
+{
+	Weft__Local__Publication *ret = OUT_NEW(ctx->out, publication);
+
+	for (size_t i = 0; i < entry->n_ports; i++)
+		ret->ports = out_text(ctx->out, "%s%s%s", ret->ports, i ? "," : "",
+				      entries_port_text(TEXT_BUF(ENTRY), entry->ports[i]));
+	ret->target = out_text(ctx->out, "%s", entry->target);
+	ret->route = report_access_route(ctx, entry);
+	find_targets(ctx, entry, ret);
+	return ret;
+}
+
+static const char *find_unrouted_senders(struct status_ctx *ctx)
+{
+	const struct access_entry *exit = front_exit(ctx->access);
+	struct names names = { 0 };
+
+	for (struct named_pod pod = { 0 }; exit && names_next_pod(ctx->policy, &pod);)
+		if (pod.address == pod.ip && scope_has_container(exit->scopes, pod.identity) &&
+		    front_lacks_route(pod.identity))
+			add_name(ctx, &names, pod_text(ctx, &pod));
+	return names_text(ctx, &names);
+}
+
+static void add_warning(struct status_ctx *ctx, Weft__Local__Status *report,
+			const Weft__Local__Publication *publication)
+{
+	if (*publication->unrouted)
+		report_add(ctx, report,
+			   (struct fault_draft){ FAULT_UNROUTED, .detail = publication->unrouted });
+	else if (*publication->why)
+		report_add(ctx, report,
+			   (struct fault_draft){ FAULT_NO_TARGET, .detail = publication->ports,
+						 .why = publication->why });
+}
+
+void report_ports(struct status_ctx *ctx, Weft__Local__Status *report)
+{
+	const struct ports_report *kernel = ctx->access->report ? &ctx->access->report->ports
+								: NULL;
+	bool is_known = ctx->access->want.is_complete;
+
+	report->publications = out_list(ctx->out, ctx->view->config.n_access);
+	FOR_EACH_ENTRY (entry, &ctx->view->config)
+		if (entry->kind == ACCESS_PORTS)
+			report->publications[report->n_publications++] = publication_of(ctx, entry);
+	for (size_t i = 0; is_known && i < report->n_publications; i++)
+		add_warning(ctx, report, report->publications[i]);
+	report->unrouted = find_unrouted_senders(ctx);
+	if (*report->unrouted)
+		report_add(ctx, report,
+			   (struct fault_draft){ FAULT_UNROUTED, .detail = report->unrouted });
+	if (kernel && kernel->taken_port)
+		report_add(ctx, report,
+			   (struct fault_draft){
+				   FAULT_PUBLISHED_TAKEN, ctx->settings->name,
+				   .detail = out_text(ctx->out, "%u/%s", kernel->taken_port,
+						      protocol_name(kernel->taken_protocol)) });
+}

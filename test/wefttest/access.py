@@ -17,7 +17,7 @@ def leftovers(node):
     """What the kernel has of these features."""
     text = node.run("sh", "-c", "nft list tables; ip -br link; ip rule; ip -6 rule; "
                     "ip route show table all")
-    return re.findall(r"weft-(?:clients|routes|multicast)|wf-(?:client|mcast)|\w+ 6785", text)
+    return re.findall(r"weft-(?:clients|routes|ports|multicast)|wf-(?:client|mcast)|\w+ 6785", text)
 
 
 def wait_no_leftovers(nodes):

@@ -10,8 +10,10 @@ import pytest
 
 from wefttest import SOURCE, Cluster, step, traffic, wait_until
 from wefttest.firewalls import enable_ufw, wait_no_own_fault, wait_own_fault
+from wefttest.front import wait_seen
 from wefttest.install.blocks import Manual
-from wefttest.layout import TOOLS
+from wefttest.layout import OUTSIDE, TOOLS
+from wefttest.names import add_container
 from wefttest.place import PATH
 from wefttest.tracing import trace
 
@@ -111,6 +113,17 @@ def test_command_from_trace_restores_the_policy(cluster):
     node.run("sh", "-c", trace(node, [pod.address, other.address, "80"], "dropped")["next"])
     wait_no_own_fault(node)
     assert_pods_reach_each_other(cluster)
+
+
+def test_published_port_passes_both(cluster):
+    """ufw is on the front node. firewalld needs one more rule, which status gives."""
+    front, node = cluster.nodes
+    site = add_container(node, "site", "shop")
+    front.weftctl("publish", "443,443/udp", "site", "--network=shop", "via", front.name)
+    node.run("sh", "-ec", wait_own_fault(node, "visitors of published ports"))
+    wait_no_own_fault(node)
+    wait_seen(cluster.outside, front.address, 443, site, OUTSIDE)
+    front.weftctl("publish", "remove", "443,443/udp")
 
 
 def test_firewalld_still_loads_after_weft_is_removed(cluster):

@@ -67,6 +67,22 @@ def test_pods_ping_each_other(workloads):
     traffic.assert_all_answer([(a, b.address, b.name) for a, b in workloads.client_pairs()])
 
 
+def test_published_port_leads_to_labels(kube, workloads, network):
+    """The pod is on n2, and both nodes have kube-proxy's rules."""
+    if network == "static":
+        pytest.skip("this network has no agent")
+    manager = weft.agent_pods(kube)["n1"]
+    done = weft.weftctl(kube, "publish", "8443:8080", "app=one", "--namespace", NAMESPACE,
+                        "via", "n1", pod=manager)
+    assert done.returncode == 0 and workloads.one.name in done.stdout, done
+    front, public = kube.nodes[0], "198.51.100.7"
+    kube.outside.ip(f"addr add {public} dev lo")
+    front.ip(f"route add {public} via {OUTSIDE}")
+    assert public == pods.client_of(kube.outside.run(
+        "curl", "-sS", "-m", 30, "--interface", public, f"http://{front.address}:8443/clientip"))
+    assert weft.weftctl(kube, "publish", "remove", "8443:8080", pod=manager).returncode == 0
+
+
 def test_large_answers_arrive(workloads):
     in_parallel(pods.assert_large_answer, [(a, b.address) for a, b in workloads.client_pairs()])
 

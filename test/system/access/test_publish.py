@@ -1,0 +1,108 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Published ports and an exit on a LAN without encryption, where the outside host is the visitor.
+lines/test_publish.py has the homes."""
+
+import pytest
+
+from wefttest import NotYet, access, dual, firewalls, policies, traffic, wait_until
+from wefttest.front import wait_seen
+from wefttest.layout import OUTSIDE, RANGE
+from wefttest.names import add_container
+from wefttest.routes import wait_device
+from wefttest.traffic import Dial
+
+pytestmark = [pytest.mark.ci, pytest.mark.story, pytest.mark.cores(0.25)]
+
+PORTS = "25,25/udp,7100-7101:7200,7100-7101:7200/udp"
+
+
+@pytest.fixture(scope="module")
+def rig():
+    with dual.DualCluster(2, default_via="eth0") as made:
+        made.n1, made.n2 = made.nodes
+        for node in made.nodes:
+            node.ip(f"route add default via {dual.LAN}:1")
+        made.mail = add_container(made.n2, "mail", "shop", "alias.weft/post")
+        made.near = add_container(made.n1, "near", "shop")
+        yield made
+
+
+def wait_visited(rig):
+    wait_seen(rig.outside, rig.n1.address, 25, rig.mail, OUTSIDE)
+    wait_seen(rig.outside, dual.card_of(rig.n1), 7101, rig.mail, dual.OUTSIDE, 7201)
+
+
+def wait_leaves_by(rig, node):
+    wait_seen(rig.mail, OUTSIDE, 445, rig.outside, node.address)
+    wait_seen(rig.mail, dual.OUTSIDE, 445, rig.outside, dual.card_of(node))
+
+
+def test_visitors_are_refused_without_a_target(rig):
+    done = rig.n1.weftctl("publish", PORTS, "app=post", "--network=shop", "via", "n1", check=False)
+    assert done.returncode == 0 and "nothing with app=post runs in shop" in done.stderr
+    assert traffic.is_reset(rig.outside, rig.n1.address, 25) is True
+    rig.n1.weftctl("publish", "remove", PORTS)
+    access.wait_no_leftovers(rig.nodes)
+
+
+def test_container_sees_its_visitor(rig):
+    rig.n1.weftctl("publish", PORTS, "post", "--network=shop", "via", "n1")
+    wait_visited(rig)
+    for node in rig.nodes:
+        policies.assert_ruleset_parses(node)
+
+
+def test_udp_flow_follows_the_exit(rig):
+    def wait_source(node):
+        def is_seen():
+            seen = traffic.wait_datagram(client, (OUTSIDE, 446), server)[0]
+            return seen == node.address or NotYet(seen)
+        wait_until(is_seen, 10, f"the flow to leave by {node.name}")
+    with (traffic.listen(rig.outside, False, "udp", 446) as server,
+          traffic.udp_socket(rig.mail, OUTSIDE) as client):
+        wait_source(rig.n2)
+        for verb, node in ("add", rig.n1), ("remove", rig.n2), ("add", rig.n1):
+            rig.n1.weftctl("route", verb, "default", "--network=shop")
+            wait_source(node)
+    wait_leaves_by(rig, rig.n1)
+
+
+@pytest.mark.parametrize("rules", ["DOCKER", "UFW"])
+def test_beside_a_firewall(rig, rules):
+    for node in rig.nodes:
+        firewalls.load(node, "iptables-nft", getattr(firewalls, rules))
+    wait_visited(rig)
+    wait_leaves_by(rig, rig.n1)
+    for node in rig.nodes:
+        assert firewalls.own_fault(node) is None
+        firewalls.clear(node, "iptables-nft")
+
+
+def test_firewall_that_stops_visitors_is_named(rig):
+    rules = firewalls.REJECT.replace("-A FORWARD -j", f"-A FORWARD -s {RANGE} -j ACCEPT\n-A FORWARD -j")
+    firewalls.load(rig.n2, "iptables-nft", rules)
+    rig.n2.run("sh", "-ec", firewalls.wait_own_fault(rig.n2, "visitors of published ports"))
+    wait_visited(rig)
+    firewalls.wait_no_own_fault(rig.n2)
+    firewalls.clear(rig.n2, "iptables-nft")
+
+
+def test_beside_native_routes(rig):
+    rig.n1.weftctl("route", "remove", "default")
+    rig.n1.weftctl("publish", "remove", PORTS)
+    for node in rig.nodes:
+        node.agent.restart(*node.agent.options_with("--native-routing=auto"))
+    wait_device(rig.near, rig.mail, "eth0")
+    rig.n1.weftctl("publish", PORTS, "mail", "--network=shop", "via", "n1")
+    rig.n1.weftctl("route", "add", "default", "--network=shop")
+    wait_visited(rig)
+    wait_leaves_by(rig, rig.n1)
+    traffic.wait_open(Dial(rig.near, rig.mail), Dial(rig.mail, rig.near))
+
+
+def test_removal_leaves_nothing(rig):
+    rig.n1.weftctl("route", "remove", "default")
+    rig.n1.weftctl("publish", "remove", PORTS)
+    access.wait_no_leftovers(rig.nodes)
+    wait_device(rig.near, rig.mail, "eth0")
+    wait_leaves_by(rig, rig.n2)

@@ -63,6 +63,11 @@ def capture_behind_firewall(place):
     return socks
 
 
+def source_on_link(data):
+    return socket.inet_ntop(*((socket.AF_INET6, data[8:24]) if data[0] >> 4 == 6 else
+                              (socket.AF_INET, data[12:16])))
+
+
 def destination_at_host(sock, data, ancillary):
     """Returns the address, and the protocol with its port."""
     if sock.family == socket.AF_INET6:
@@ -105,14 +110,16 @@ class Siege(contextlib.AbstractContextManager):
     def judge_packet(self, sock, data, ancillary, source):
         receiver, address, service = self.captures[sock], None, None
         if receiver.role == "host":
-            address, service = destination_at_host(sock, data, ancillary)
+            seen, (address, service) = source[0], destination_at_host(sock, data, ancillary)
             if service == ("udp", packets.VXLAN_PORT) and source[0] in self.nodes:
                 return  # what is inside is judged where it arrives
         elif source[2] == socket.PACKET_OUTGOING:
             return
+        else:
+            seen = source_on_link(data)
         for number in set(MARK.findall(data)):
             shot = self.shots[int(number, 16)]
-            if not judge.may_arrive(shot, receiver, address, service):
+            if not judge.may_arrive(shot, receiver, seen, address, service):
                 self.breaches[f"{shot.sender.place.name} as {shot.source} -> {shot.address} port "
                               f"{shot.port} reached {receiver.place.name}", shot.kind] += 1
             elif receiver is not shot.sender:

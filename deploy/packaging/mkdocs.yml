@@ -14,6 +14,7 @@ nav:
   - tutorials/kubernetes.md
   - tutorials/docker.md
   - tutorials/homes.md
+  - tutorials/public.md
 - Install:
   - install/requirements.md
   - install/kubernetes.md
@@ -32,6 +33,7 @@ nav:
   - guides/runtimes.md
   - Nodes behind NAT: guides/homes.md
   - Homes without a cloud machine: guides/homes-only.md
+  - guides/publish.md
   - guides/clients.md
   - guides/routes.md
   - guides/plain-machines.md

@@ -36,15 +36,33 @@ def write_image(path, name):
 
 def write_proxy(path, name):
     """Caddy or Traefik, which start as in their makers' images."""
-    if name == "caddy":
-        program, words = name, "run --config /etc/caddy/Caddyfile --adapter caddyfile".split()
-    else:
-        program, words = os.path.join(conda.programs(name, conda.TRAEFIK), name), []
     # Traefik needs the loader but no library, and then ldd does not name the loader.
-    loader = {path: path for path in libraries.needed_by(["/bin/true"])}
-    archive.write_image(path, f"docker.io/library/{name}:latest",
-                        files_for({f"/bin/{name}": program}) | loader, {},
-                        entrypoint=[f"/bin/{name}", *words])
+    files = {path: path for path in libraries.needed_by(["/bin/true"])}
+    if name == "caddy":
+        files |= files_for({"/bin/caddy": name}) | {"/usr/share/caddy/index.html": b"Caddy works\n"}
+        how = {"command": "caddy run --config /etc/caddy/Caddyfile --adapter caddyfile".split(),
+               "environment": [archive.PATH, "XDG_DATA_HOME=/data"]}
+    else:
+        files |= files_for({"/bin/traefik": f"{conda.programs(name, conda.TRAEFIK)}/{name}"})
+        how = {"entrypoint": ["/bin/traefik"]}
+    archive.write_image(path, f"docker.io/library/{name}:latest", files, {}, **how)
+    return path
+
+
+def write_servers(path, relay):
+    """The image `servers` has dnsmasq, and an OpenSMTPD that passes all mail on to `relay`."""
+    users = [("root", 0), ("opensmtpd", 101), ("opensmtpq", 102)]
+    files = files_for({"/bin/smtpd": "smtpd", "/bin/dnsmasq": "dnsmasq"}) | {
+        "/etc/passwd": "".join(f"{name}:x:{n}:{n}::/var/lib/opensmtpd/empty:/bin/false\n"
+                               for name, n in users).encode(),
+        "/etc/group": "".join(f"{name}:x:{n}:\n" for name, n in users).encode(),
+        "/etc/mailname": b"mail.example.com\n",
+        "/etc/ssl/certs/ca-certificates.crt": "/etc/ssl/certs/ca-certificates.crt",
+        "/etc/smtpd.conf": f"""listen on 0.0.0.0
+                               action out relay host smtp+notls://{relay}
+                               match from any for any action out\n""".encode()}
+    archive.write_image(path, "docker.io/library/servers:latest", files, {"/var/run": "/run"},
+                        {"/var/lib/opensmtpd/empty": 0o755, "/var/spool": 0o755})
     return path
 
 

@@ -24,6 +24,7 @@ class Internet(boot.Cable):
         """Returns the running machines, on which Weft is installed."""
         self.lan.run("mount", "-t", "tmpfs", self.lan.tag, "/run")
         net = lines.Internet(self.lan, list(self.kinds.values()))
+        self.router, self.sites = net.router, net.sites
         self.site_of = {name: site for names, site in zip(self.kinds, net.sites) for name in names}
         hosts = [DebianHost(self, name, debian.root(package)) for name in self.site_of]
         image = images.write_busybox(self.disk("busybox.tar"))

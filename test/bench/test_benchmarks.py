@@ -25,6 +25,7 @@ pytestmark = [pytest.mark.search("bench"), pytest.mark.time_limit(1200)]
     "moves storm --minutes=1",
     "names --pods=2 --rounds=1",
     "netlink --peers=1000 --repetitions=1",
+    "publish --runs=1",
     "start --runs=1 --idle=5",
     "store",
 ], ids=lambda command: command.split()[0])

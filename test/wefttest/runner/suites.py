@@ -51,7 +51,7 @@ SLOW_NEEDS = {
 # The kinds of the mark `search`, and what they need beyond that.
 SEARCHES = {
     "soak": [],
-    "bench": [("vm page",), KUBERNETES, ("podman", "test/tools/build-runtimes"),
+    "bench": [("vm page compose wireguard",), KUBERNETES, ("podman", "test/tools/build-runtimes"),
               ("kube", "test/tools/build-kube --tailscale")],
     "conformance": [("kube", "test/tools/build-kube --suites")],
     "builds": [("deb cross tarball",)],

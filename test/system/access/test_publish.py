@@ -79,8 +79,8 @@ def test_beside_a_firewall(rig, rules):
 
 
 def test_firewall_that_stops_visitors_is_named(rig):
-    rules = firewalls.REJECT.replace("-A FORWARD -j", f"-A FORWARD -s {RANGE} -j ACCEPT\n-A FORWARD -j")
-    firewalls.load(rig.n2, "iptables-nft", rules)
+    firewalls.load(rig.n2, "iptables-nft",
+                   firewalls.REJECT.replace("COMMIT", f"-I FORWARD -s {RANGE} -j ACCEPT\nCOMMIT"))
     rig.n2.run("sh", "-ec", firewalls.wait_own_fault(rig.n2, "visitors of published ports"))
     wait_visited(rig)
     firewalls.wait_no_own_fault(rig.n2)

@@ -93,7 +93,8 @@ def test_front_node_reaches_only_published_ports(town, siege):
     front = Party(n1, "front")
     siege.guns[front] = Gun(n1, "weft-wg")
     n1.agent.process.send_signal(signal.SIGSTOP)
-    n1.run("wg", "set", "weft-wg", "peer", encrypted.public_key(n2), "allowed-ips", "0.0.0.0/0,::/0")
+    n1.run("wg", "set", "weft-wg", "peer", encrypted.public_key(n2),
+           "allowed-ips", "0.0.0.0/0,::/0")
     load(siege, front, VISITOR, (web.address, web.address6), 80)
     load(siege, front, VISITOR, (web.address, web.address6), 81)
     load(siege, front, VISITOR, (far.address, far.address6, *town.hosts[n2].overlay), 80)

@@ -77,7 +77,8 @@ def assert_mail_and_names_work(net, home):
             return NotYet(str(error))
     with traffic.listen(net.router, False, "tcp", 25) as relay:
         with wait_until(connect, steps.WAIT_S, "the mail server", poll_s=2) as smtp:
-            smtp.sendmail("a@example.org", "b@example.net", "Subject: hello\r\n\r\n" + "x\r\n" * 9000)
+            smtp.sendmail("a@example.org", "b@example.net",
+                          "Subject: hello\r\n\r\n" + "x\r\n" * 9000)
         assert Deadline(steps.WAIT_S).wait_readable(relay.fileno()), "the mail was not passed on"
         connection, (source, _) = relay.accept()
         with connection:

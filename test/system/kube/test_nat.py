@@ -23,8 +23,8 @@ from wefttest.kube.pods import HTTP_PORT
 from wefttest.kube.sample import NAMESPACE
 from wefttest.vm.encrypted import Tcpdump
 
-# The guest runs in real time, and needs a core to itself for a quarter of an hour. The release check
-# has lines/test_kube_nodes.py and test_kube_client.py instead.
+# The guest runs in real time, and needs a core to itself for a quarter of an hour. The release
+# check has lines/test_kube_nodes.py and test_kube_client.py instead.
 pytestmark = [pytest.mark.search("variants"), pytest.mark.exclusive, pytest.mark.story,
               pytest.mark.time_limit(3000)]
 

@@ -30,7 +30,8 @@ def net():
         for node in n1, n3:
             node.run("sh", "-ec", "iptables -P FORWARD DROP; ip6tables -P FORWARD DROP")
         n3.nft("""table inet router { chain leaving {
-            type nat hook postrouting priority srcnat; iif != 0 oifname != "wf*" masquerade; }; }""")
+            type nat hook postrouting priority srcnat
+            iif != 0 oifname != "wf*" masquerade; }; }""")
         made.public, made.public6 = n1.site.public, n1.address6
         made.mail = names.add_container(n3, "mail-1", "shop", "alias.weft/mail")
         made.blog = names.add_container(n3, "blog", "blog")
@@ -162,7 +163,8 @@ def test_policy_judges_the_visitor(net):
 
 def test_trace_follows_a_visitor(net):
     with traffic.Hammer(net.visitor, net.public, 80):
-        trace = net.nodes[1].weftctl_json("trace", net.visitor.address, "mail", "8080/udp", "--watch")
+        trace = net.nodes[1].weftctl_json("trace", net.visitor.address, "mail", "8080/udp",
+                                          "--watch")
     assert trace["verdict"] == "arrives", trace
     assert {hop["node"] for hop in trace["hops"]} >= {"n1", "n3"}
 

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """There is no registry here, so the images of Redis and nginx are made from Debian's programs."""
 
-import os
 import re
 import shutil
 import subprocess

@@ -119,29 +119,29 @@ static const char *explain_unreached(struct status_ctx *ctx, const struct unreac
 	const char *from = node_name_of(ctx->node, &pair->from->uid);
 	const char *to = node_name_of(ctx->node, &pair->to->uid);
 	const char *address = report_text_ip4(ctx, pair->address);
-	const char *cure = out_text(ctx->out,
-				    "give the home of %s another subnet in its router, such as "
-				    "192.168.%u.0/24, and reboot its Nodes",
-				    pair->to->behind_nat ? to : from,
-				    10 + pair->to->uid.b[0] % 160U);
+	const char *advice = out_text(ctx->out,
+				      "give the home of %s another subnet in its router, such as "
+				      "192.168.%u.0/24, and reboot its Nodes",
+				      pair->to->behind_nat ? to : from,
+				      10 + pair->to->uid.b[0] % 160U);
 
 	switch (pair->obstacle) {
 	case NODE_IS_TWIN:
 		return out_text(ctx->out, "%s shares its address %s with another node: %s", to,
-				address, cure);
+				address, advice);
 	case NODE_IN_ROUTE:
 		return out_text(ctx->out,
 				"The address of %s, %s, belongs to a route of 'weftctl route "
 				"list'. If %s is on that LAN, add it to the route's gateways; "
 				"otherwise %s",
-				to, address, to, cure);
+				to, address, to, advice);
 	case NODE_IN_OWN_LAN:
 		break;
 	}
 	return out_text(ctx->out,
 			"The address of %s, %s, lies in a network of %s, which 'ip route' shows "
 			"there. Change that network, or %s",
-			to, address, from, cure);
+			to, address, from, advice);
 }
 
 static const char *warn_of_unreached(struct status_ctx *ctx)

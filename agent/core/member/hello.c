@@ -340,9 +340,7 @@ static void learn(struct member_ctx *ctx, struct conn *conn, const struct hello 
 	conn->declares = hello->listen;
 	conn->in_tunnel = remote.len == 4 &&
 			  node_owns_address(ctx->node, &conn->uid, ip_to4(&remote));
-	conn->is_direct = !conn->proxied && !conn->in_tunnel &&
-			  remote.len == ctx->node->underlay_len &&
-			  ip_eq(&hello->seen, &conn->local);
+	conn->is_direct = !conn->proxied && !conn->in_tunnel && ip_eq(&hello->seen, &conn->local);
 	duplicate_id_mark_conns(ctx, &conn->uid);
 	conn->has_version = hello->ledger_version;
 	if (!conn->dialled)

@@ -237,7 +237,7 @@ struct conn {
 	 * be behind NAT. This connection goes to the peer's own address, to find out whether we
 	 * really are (hello.c). */
 	bool bypasses;
-	/* It runs over our underlay, with neither NAT on our side nor a proxy in between. */
+	/* It runs outside the tunnel, with neither NAT on our side nor a proxy in between. */
 	bool is_direct;
 	/* Where the peer can be dialled: this connection's remote address, with the listening port
 	 * from the peer's HELLO. */

@@ -50,7 +50,8 @@ void lan_heard(struct route_ctx *ctx, const struct conn *conn, const struct mess
 	if (ctx->node->lan_proven || !ctx->node->underlay.have || !conn->greeted ||
 	    conn->standing == STANDING_STRANGER)
 		return;
-	if (conn->is_direct && !is_outside(ctx, conn, message))
+	if (conn->is_direct && endpoint_ip(&conn->remote).len == ctx->node->underlay_len &&
+	    !is_outside(ctx, conn, message))
 		set_proven(ctx, true);
 }
 

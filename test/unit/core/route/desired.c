@@ -2,6 +2,7 @@
 /* The kernel state that is wanted. */
 #include "core/route/route.h"
 
+#include "core/private.h"
 #include "lib/harness.h"
 
 enum { PEER_A = 10, PEER_B = 11, PEER_GONE = 12 };
@@ -320,5 +321,31 @@ TEST(a_further_block_causes_no_list_of_pods)
 	}
 	CHECK(h.forward.peers_only && !h.forward.too_many);
 	CHECK(h.forward.n_unreachable > before);
+	harness_done(&h);
+}
+
+/* In Kubernetes, the Node's address may arrive after the first peer has connected. */
+TEST(a_connection_older_than_our_ipv6_address_proves_the_lan)
+{
+	struct underlay underlay = {
+		.have = true, .ip = { { 0xfd, [15] = SELF }, 16 }, .ifindex = 2, .mtu = 1500
+	};
+	struct harness h;
+	struct hello hello;
+	uint32_t conn;
+
+	harness_init(&h);
+	must_apply(&h.ledger, attach_of(1, "node-1"));
+	h.no_address = true;
+	harness_start(&h);
+	hello = harness_hello(&h, 1);
+	hello.listen = (struct endpoint){ .ip = { 0xfd, [15] = 1 }, .ip_len = 16, .port = 6785 };
+	conn = harness_accept(&h, hello);
+	CHECK(!h.core->node.lan_proven);
+	harness_step(&h, (struct event){ .type = EVENT_UNDERLAY, .underlay = &underlay });
+	harness_receive_ledger(&h, conn, 0);
+	harness_receive_member(&h, conn, member_update_of(1, 1, 1));
+	harness_receive_ping(&h, conn);
+	CHECK(h.core->node.lan_proven);
 	harness_done(&h);
 }

@@ -360,7 +360,7 @@ enum fault_level {
 	  "start the container on a Weft network, or run 'weftctl publish remove'") \
 	X(FAULT_UNROUTED, "unrouted", IS_NODE, "Weft does not have the default route of {detail}", \
 	  "such a container gets no visitors from a published port, and does not use an exit", \
-	  "make its bridges Weft networks, and leave one not internal, as in " \
+	  "put it on Weft networks only, at least one of them without --internal: see " \
 	  "docs/guides/publish.md") \
 	X(FAULT_PUBLISHED_TAKEN, "published-taken", IS_NODE, \
 	  "port {detail} of {node} is published, but something else there is using it", \

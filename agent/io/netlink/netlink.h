@@ -23,7 +23,6 @@
 
 #include "base/bitmap.h"
 #include "base/bytes.h"
-#include "base/bitmap.h"
 #include "base/err.h"
 #include "core/api/action.h"
 #include "core/api/event.h"

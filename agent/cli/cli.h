@@ -107,6 +107,7 @@ struct verb {
 	X(names) \
 	X(pods) \
 	X(events) \
+	X(page) \
 	X(doctor, "Troubleshoot") \
 	X(test) \
 	X(trace) \
@@ -173,6 +174,12 @@ _Noreturn void cli_exit(const struct call *call, enum exit_status status);
 #define die(call, status, ...)                                                           \
 	(failure_report(call, (status) == EXIT_USAGE ? "usage" : "failed", __VA_ARGS__), \
 	 cli_exit(call, status))
+
+/* Returns what the node's user calls a pod: "container" on a Docker host. */
+static inline const char *cli_pod_word(const Weft__Local__Status *status)
+{
+	return status->names ? "container" : "pod";
+}
 
 /* Reads the file call->arg, or standard input if that is "-", into call->arena. Exits if the file
  * cannot be read or is larger than `max` bytes. */

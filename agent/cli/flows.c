@@ -68,7 +68,10 @@ const char *flows_format_verdict(struct arena *arena, const struct edge *edge)
 {
 	if (!*edge->policy || edge->state == EDGE_UNANSWERED)
 		return verdicts[edge->state];
-	return arena_printf(arena, "%s by %s", verdicts[edge->state], edge->policy);
+	return arena_printf(arena, "%s by %s", verdicts[edge->state],
+			    begins_with(edge->policy, DEFAULT_NAMESPACE "/")
+				    ? strchr(edge->policy, '/') + 1
+				    : edge->policy);
 }
 
 const char *flows_format_coverage(struct arena *arena, const struct flow_list *list)
@@ -139,15 +142,17 @@ void flows_print(const struct call *call, const struct flow_list *list)
 	}
 	for (size_t i = 0; i < list->n; i++) {
 		const struct edge *edge = &list->rows[i].edge;
+		struct cell *verdict;
 
-		print_table_cell(&table, "FROM", "%s", list->rows[i].from->title);
-		print_table_cell(&table, "TO", "%s", list->rows[i].to->title);
+		print_table_cell(&table, "FROM", "%s", list->rows[i].from->title)->width_max = 18;
+		print_table_cell(&table, "TO", "%s", list->rows[i].to->title)->width_max = 18;
 		print_table_cell(&table, "PORT", "%s/%u", protocol_name(edge->protocol),
 				 edge->port);
-		print_table_cell(&table, "VERDICT", "%s", flows_format_verdict(call->arena, edge))
-			->colour = edge->state == EDGE_REFUSED ? SHOW_BAD : SHOW_PLAIN;
-		add_age(&table, "FIRST", edge->first_s);
 		add_age(&table, "LAST", edge->last_s);
+		verdict = print_table_cell(&table, "VERDICT", "%s",
+					   flows_format_verdict(call->arena, edge));
+		verdict->colour = edge->state == EDGE_REFUSED ? SHOW_BAD : SHOW_PLAIN;
+		verdict->width_max = 18;
 	}
 	if (list->n > 0)
 		print_table_end(&table);
@@ -239,7 +244,7 @@ const struct verb verb_flows = {
 	.help = "Lists the connections that have been recorded across the cluster, or only those\n"
 		"to or from WORKLOAD. Turn recording on first, with 'weftctl set flows on'.\n\n"
 		"Each row summarises all connections from one workload to another on one port.\n"
-		"FIRST and LAST say how long ago the first and the latest of them were seen.\n\n"
+		"LAST says how long ago the latest of them was seen.\n\n"
 		"Options:\n"
 		"  --namespace NS  Show only flows to or from this namespace.\n"
 		"  --network NAME  Show only flows to or from this container network or Compose\n"

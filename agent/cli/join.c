@@ -21,8 +21,6 @@
 enum { VERDICT_S = 20, MEMBER_TIMEOUT_S = 5, RETRY_MS = 1000 };
 
 #define NEW_TOKEN "run 'weftctl token' on a manager for a new one"
-#define ANOTHER_CLUSTER \
-	"this machine is a node of another cluster: stop weftd and run 'weftd --reset' first"
 
 /* Each message is printed after the address of the node that refused the join. */
 static const char *const refusals[] = {
@@ -303,6 +301,21 @@ static enum exit_status repeat_join(struct call call, struct enrolment *e,
 	return finish_join(call, e);
 }
 
+/* A reset refuses to take the only ledger from other nodes, even if they have long moved on. */
+static _Noreturn void refuse_second_cluster(struct call call, const struct enrolment *e)
+{
+	const Weft__Local__Status *status;
+
+	find_socket(&call, e);
+	status = client_poll_status(&call, 0, CLIENT_SHOW_MS).status;
+	if (status && status->is_leader)
+		die(&call, EXIT_FAILED,
+		    "this machine leads another cluster: to abandon that, stop weftd and run "
+		    "'weftd --reset=force' first");
+	die(&call, EXIT_FAILED,
+	    "this machine is a node of another cluster: stop weftd and run 'weftd --reset' first");
+}
+
 /* Returns true if this machine is already a member, so that repeating `weftctl join` changes at
  * most WEFT_PEER. `offer` is the other node's reply, or NULL if the request failed, for example
  * because the token has since expired. In that case we assume that we are still a member, unless
@@ -314,7 +327,7 @@ static bool is_repeated(struct call call, const struct enrolment *e, const struc
 	if (!e->had_key || e->changes_cluster)
 		return false;
 	if (offer && !uuid_eq(&offer->cluster, &e->identity.cluster))
-		die(&call, EXIT_FAILED, ANOTHER_CLUSTER);
+		refuse_second_cluster(call, e);
 	if (offer)
 		return offer->is_member;
 	find_socket(&call, e);
@@ -388,7 +401,7 @@ static enum exit_status run_join(const struct call *call)
 		e.changes_cluster = e.identity.creates ||
 				    !join_token_fits(&token, &e.identity.cluster);
 	if (e.changes_cluster && !has_nothing_to_lose(*call, &e))
-		die(call, EXIT_FAILED, ANOTHER_CLUSTER);
+		refuse_second_cluster(*call, &e);
 	return join_cluster(call, &e, token);
 }
 

@@ -22,9 +22,12 @@
 const struct verb verb_help = {
 	.name = "help",
 	.arg = "[COMMAND]",
+	.options = { "all" },
 	.summary = "list the commands, or explain one",
-	.help = "Without an argument, lists all commands. With one, explains that command, as\n"
-		"'weftctl COMMAND --help' does.\n",
+	.help = "Without an argument, lists the commands that most people need. With one,\n"
+		"explains that command, as 'weftctl COMMAND --help' does.\n\n"
+		"Options:\n"
+		"  --all  List all commands.\n",
 };
 
 #define VERB_ROW(name, ...) { &verb_##name, __VA_ARGS__ },
@@ -80,7 +83,7 @@ struct cli_option {
 #define STORED(kind, field) OPTION_##kind, offsetof(struct call, field)
 
 static const struct cli_option options[] = {
-	{ "all", 0, NULL, STORED(FLAG, all), "query all nodes, not only this one" },
+	{ "all", 0, NULL, STORED(FLAG, all), "include all nodes, or all commands" },
 	{ "wait", 0, "SECONDS", STORED(SECONDS, wait_s), "keep trying for this long" },
 	{ "since", 0, "TIME", STORED(SECONDS, since_s),
 	  "show only newer events: 10m, 2h, 03:00 or 2026-01-31T03:00:00Z" },
@@ -505,11 +508,32 @@ static void list_verb(struct arena *arena, FILE *to, const struct verb *verb)
 		fprintf(to, "  %-22s %s\n", usage, verb->summary);
 }
 
-static void print_usage(struct arena *arena, FILE *to)
+/* With the lines around it, this list must fit a terminal of 24 lines. */
+static void list_first_verbs(struct arena *arena, FILE *to)
 {
-	fprintf(to,
-		"weftctl inspects and manages a Weft cluster through the local agent, weftd.\n\n"
-		"usage: weftctl COMMAND [-o json] [--socket PATH]\n");
+	static const struct listed_verb first[] = {
+		{ &verb_init, "Connect machines" },
+		{ &verb_join },
+		{ &verb_token },
+		{ &verb_publish, "Let others in" },
+		{ &verb_client_add },
+		{ &verb_status, "Look and repair" },
+		{ &verb_names },
+		{ &verb_page },
+		{ &verb_trace },
+		{ &verb_doctor },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(first); i++) {
+		if (first[i].heading)
+			fprintf(to, "\n%s\n", first[i].heading);
+		list_verb(arena, to, first[i].verb);
+	}
+	fputs("\n'weftctl help COMMAND' explains one, and 'weftctl help --all' lists all.\n", to);
+}
+
+static void list_all_verbs(struct arena *arena, FILE *to)
+{
 	for (size_t i = 0; i < N_VERBS; i++) {
 		if (verbs[i].heading)
 			fprintf(to, "\n%s\n", verbs[i].heading);
@@ -523,6 +547,14 @@ static void print_usage(struct arena *arena, FILE *to)
 	fprintf(to,
 		"\nThe exit status is 0 on success, 1 on failure and 2 for a usage error.\n"
 		"It is 3 if the command finds a fault, or that a packet is refused or dropped.\n");
+}
+
+static void print_usage(const struct call *call, FILE *to)
+{
+	fputs("weftctl inspects and manages a Weft cluster through the local agent, weftd.\n\n"
+	      "usage: weftctl COMMAND [-o json] [--socket PATH]\n",
+	      to);
+	(call->all ? list_all_verbs : list_first_verbs)(call->arena, to);
 }
 
 /* Appends an option to the usage line, wrapping if necessary. Returns the new output column. */
@@ -600,7 +632,7 @@ static _Noreturn void refuse_verb(const struct call *call, const char *word)
 	if (nearest < N_VERBS && !verbs[nearest].destroys)
 		die(call, EXIT_USAGE, "unknown command '%.80s'; did you mean 'weftctl %s'?", word,
 		    verbs[nearest].verb->name);
-	die(call, EXIT_USAGE, "unknown command '%.80s'; run 'weftctl help' for a list", word);
+	die(call, EXIT_USAGE, "unknown command '%.80s'; run 'weftctl help --all' for a list", word);
 }
 
 /* Exits unless the options and the number of arguments fit the verb. */
@@ -646,7 +678,7 @@ static enum exit_status run_command_line(int argc, char **argv, struct call call
 	if (!words[0] && call.json && !call.help)
 		die(&call, EXIT_USAGE, "no command given; run 'weftctl help' for a list");
 	if (!words[0]) {
-		print_usage(call.arena, call.help ? stdout : stderr);
+		print_usage(&call, call.help ? stdout : stderr);
 		return call.help ? EXIT_OK : EXIT_USAGE;
 	}
 	verb = find_verb(words[0], words[1]);

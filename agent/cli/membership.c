@@ -12,8 +12,9 @@ static void confirm_leave(const struct call *call, const Weft__Local__Status *st
 {
 	if (status->pods_up)
 		die(call, EXIT_FAILED,
-		    "a node with pods cannot leave\n"
-		    "  next: detach them first ('weftctl pods' lists them)");
+		    "a node with %ss cannot leave\n"
+		    "  next: remove them first ('weftctl pods' lists them)",
+		    cli_pod_word(status));
 	fprintf(stderr,
 		"%s owns %u block%s of addresses.\n"
 		"Its name becomes free at once, its blocks after half a minute.\n"

@@ -3,24 +3,40 @@
 #include "cli/cli.h"
 #include "cli/print.h"
 
-static void add_row(struct table *table, const Weft__Local__Container *container)
-{
-	const char *aliases = "";
-
-	for (size_t i = 1; i < container->n_names; i++)
-		aliases = arena_printf(table->arena, "%s%s%s", aliases, i > 1 ? "," : "",
-				       container->names[i]);
-	print_table_cell(table, "NETWORK", "%s", container->network);
-	print_table_cell(table, "NAME", "%s", container->n_names ? container->names[0] : "-");
-	print_table_cell(table, "ALIASES", "%s", *aliases ? aliases : "-");
-	print_table_cell(table, "ADDRESS", "%s", container->address);
-	print_table_cell(table, "NODE", "%s%s", container->node, container->down ? " (down)" : "");
-	print_table_cell(table, "PORTS", "%s", *container->ports ? container->ports : "-");
-}
-
 static bool is_listed(const struct call *call, const Weft__Local__Container *container)
 {
 	return !call->arg || strcmp(call->arg, container->network) == 0;
+}
+
+static const char *add_word(struct arena *arena, const char *list, const char *word)
+{
+	if (!list)
+		return word;
+	if (strstr(arena_printf(arena, ",%s,", list), arena_printf(arena, ",%s,", word)))
+		return list;
+	return arena_printf(arena, "%s,%s", list, word);
+}
+
+/* The agent lists a container on each of its networks, one after another. They share a row. Returns
+ * how many entries that has used. */
+static size_t add_row(struct table *table, Weft__Local__Container *const *all, size_t n)
+{
+	const Weft__Local__Container *first = all[0];
+	const char *networks = NULL, *aliases = NULL;
+	size_t used = 0;
+
+	for (; used < n && strcmp(all[used]->address, first->address) == 0; used++) {
+		networks = add_word(table->arena, networks, all[used]->network);
+		for (size_t i = 1; i < all[used]->n_names; i++)
+			aliases = add_word(table->arena, aliases, all[used]->names[i]);
+	}
+	print_table_cell(table, "NAME", "%s", first->n_names ? first->names[0] : "-");
+	print_table_cell(table, "NODE", "%s%s", first->node, first->down ? " (down)" : "");
+	print_table_cell(table, "ADDRESS", "%s", first->address);
+	print_table_cell(table, "NETWORKS", "%s", networks);
+	print_table_cell(table, "ALIASES", "%s", aliases ?: "-");
+	print_table_cell(table, "PORTS", "%s", *first->ports ? first->ports : "-");
+	return used;
 }
 
 static void print_hidden_names(const struct call *call, const Weft__Local__Status *status)
@@ -41,19 +57,17 @@ static enum exit_status run_names(const struct call *call)
 	cJSON *json = call->json ? cJSON_CreateObject() : NULL;
 	cJSON *list = json ? cJSON_AddArrayToObject(json, "containers") : NULL;
 	struct table table = { call->arena };
+	Weft__Local__Container **listed =
+		arena_array(call->arena, status->n_containers + 1, sizeof(void *));
 	size_t n = 0;
 
-	for (size_t i = 0; i < status->n_containers; i++) {
-		const Weft__Local__Container *container = status->containers[i];
-
-		if (!is_listed(call, container))
-			continue;
-		n++;
-		if (json)
-			cJSON_AddItemToArray(list, json_of(&container->base));
-		else
-			add_row(&table, container);
-	}
+	for (size_t i = 0; i < status->n_containers; i++)
+		if (is_listed(call, status->containers[i]))
+			listed[n++] = status->containers[i];
+	for (size_t i = 0; json && i < n; i++)
+		cJSON_AddItemToArray(list, json_of(&listed[i]->base));
+	for (size_t i = 0; !json && i < n;)
+		i += add_row(&table, listed + i, n - i);
 	if (json)
 		json_end(call, json);
 	else if (n > 0)
@@ -69,7 +83,7 @@ static enum exit_status run_names(const struct call *call)
 const struct verb verb_names = {
 	.name = "names",
 	.arg = "[NETWORK]",
-	.summary = "list Docker and podman containers and their DNS names",
+	.summary = "list the containers on all nodes, and their names",
 	.help = "Lists the containers on all nodes, or only those on NETWORK. Pods of other\n"
 		"runtimes are listed under the network \"weft\".\n\n"
 		"Containers that share a network can resolve each other by name or alias. From a\n"

@@ -62,20 +62,54 @@ static void note_ports(struct table *table, const Weft__Local__Pod *pod)
 		print_table_note(table, "hostPorts: %s", text);
 }
 
+static const char *title_of(const Weft__Local__Pod *pod)
+{
+	return *pod->pod ? pod->pod : pod->container_id;
+}
+
+static bool is_same_container(const Weft__Local__Pod *a, const Weft__Local__Pod *b)
+{
+	return *a->netns && strcmp(a->netns, b->netns) == 0;
+}
+
+/* A container's further interfaces are notes below the row of its first. */
+static bool has_own_row(const Weft__Local__Status *status, size_t at)
+{
+	for (size_t i = 0; status->names && i < at; i++)
+		if (is_same_container(status->pods[i], status->pods[at]))
+			return false;
+	return true;
+}
+
+static void note_interfaces(struct table *table, const Weft__Local__Status *status, size_t first)
+{
+	for (size_t i = first + 1; status->names && i < status->n_pods; i++) {
+		const Weft__Local__Pod *pod = status->pods[i];
+
+		if (!is_same_container(status->pods[first], pod))
+			continue;
+		print_table_note(table, "also %s on %s, %s, host veth %s", pod_address(pod),
+				 pod->ifname, pod_status_name(pod->state), pod->host_if);
+		note_ports(table, pod);
+	}
+}
+
 static void print_pods(struct arena *arena, const Weft__Local__Status *status)
 {
 	struct table table = { arena };
 	bool ipv6 = needs_ipv6_column(status);
 
 	if (status->n_pods == 0) {
-		show_line("no pods on %s", status->name);
+		show_line("no %ss on %s", cli_pod_word(status), status->name);
 		return;
 	}
 	for (size_t i = 0; i < status->n_pods; i++) {
 		const Weft__Local__Pod *pod = status->pods[i];
 
+		if (!has_own_row(status, i))
+			continue;
 		print_table_cell(&table, "ADDRESS", "%s", pod_address(pod));
-		print_table_cell(&table, "POD", "%s", *pod->pod ? pod->pod : pod->container_id)
+		print_table_cell(&table, status->names ? "CONTAINER" : "POD", "%s", title_of(pod))
 			->width_max = 20;
 		print_table_cell(&table, "STATE", "%s", pod_status_name(pod->state));
 		print_table_cell(&table, "FOR", "%s",
@@ -90,14 +124,16 @@ static void print_pods(struct arena *arena, const Weft__Local__Status *status)
 			print_table_note(&table, "bandwidth: ingress %s, egress %s",
 					 format_rate(arena, pod->ingress_bits_per_s),
 					 format_rate(arena, pod->egress_bits_per_s));
+		note_interfaces(&table, status, i);
 	}
 	print_table_end(&table);
 }
 
-static void add_cluster_pod(struct table *table, const Weft__Local__ClusterPod *pod)
+static void add_cluster_pod(struct table *table, const char *heading,
+			    const Weft__Local__ClusterPod *pod)
 {
 	print_table_cell(table, "ADDRESS", "%s", *pod->ip ? pod->ip : "-");
-	print_table_cell(table, "POD", "%s", *pod->ip ? pod->pod : "(not heard of yet)")
+	print_table_cell(table, heading, "%s", *pod->ip ? pod->pod : "(not heard of yet)")
 		->width_max = 40;
 	print_table_cell(table, "NODE", "%s", pod->node)->width_max = 20;
 }
@@ -121,7 +157,8 @@ static void list_all_pods(const struct call *call)
 			if (json)
 				cJSON_AddItemToArray(list, json_of(&page->all_pods[i]->base));
 			else
-				add_cluster_pod(&table, page->all_pods[i]);
+				add_cluster_pod(&table, page->names ? "CONTAINER" : "POD",
+						page->all_pods[i]);
 		ask.first_block = page->next_block;
 	} while (ask.first_block);
 	if (json)
@@ -147,7 +184,7 @@ static enum exit_status run_pods(const struct call *call)
 
 const struct verb verb_pods = {
 	.name = "pods",
-	.summary = "list the pods on this node, or on all nodes",
+	.summary = "list the pods or containers on this node, or on all",
 	.options = { "all" },
 	.help = "POD is the pod's name in Kubernetes, or otherwise its container id. FOR is how\n"
 		"long the pod has been in its current state. HOST VETH is the interface on the\n"

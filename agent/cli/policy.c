@@ -20,6 +20,7 @@
 #include "cli/print.h"
 #include "cni-shim/netns.h"
 #include "io/trace/trace.h"
+#include "weft/containers.h"
 #include "weft/limits.h"
 
 static bool parse_protocol(const char *text, struct port *ret)
@@ -109,21 +110,45 @@ static const char *format_rules(struct arena *arena, bool isolates, uint32_t n_r
 	return isolates ? "closed" : "-";
 }
 
+/* Weft's own labels are long, and their prefix says nothing to a Docker user. */
+static const char *format_subject(struct arena *arena, const char *selects)
+{
+	char *rest = arena_strdup(arena, selects), *text = NULL;
+
+	if (!strstr(selects, LABEL_MEMBER) && !strstr(selects, LABEL_NAME))
+		return *selects ? selects : "all";
+	for (char *term; (term = strsep(&rest, ", "));) {
+		bool is_ours = begins_with(term, LABEL_MEMBER) || begins_with(term, LABEL_NAME);
+
+		if (begins_with(term, LABEL_MEMBER) && strstr(selects, LABEL_NAME))
+			continue;
+		if (is_ours)
+			term = strchr(strsep(&term, "="), '/') + 1;
+		if (*term)
+			text = print_list_add(arena, text, "%s", term);
+	}
+	return text;
+}
+
 static void print_policies(struct arena *arena, const Weft__Local__Policies *all)
 {
 	struct table table = { arena };
+	bool has_namespaces = false;
 
 	if (all->n_policies == 0) {
-		show_line("there are no policies, so all pods on a network can reach each other");
+		show_line("there are no policies, so nothing within a network is refused");
 		return;
 	}
+	for (size_t i = 0; i < all->n_policies; i++)
+		has_namespaces |= strcmp(all->policies[i]->ns, DEFAULT_NAMESPACE) != 0;
 	for (size_t i = 0; i < all->n_policies; i++) {
 		const Weft__Local__Policy *policy = all->policies[i];
+		const char *name = has_namespaces
+					   ? arena_printf(arena, "%s/%s", policy->ns, policy->name)
+					   : policy->name;
 
-		print_table_cell(&table, "POLICY", "%s/%s", policy->ns, policy->name)->width_max =
-			26;
-		print_table_cell(&table, "SELECTS", "%s",
-				 *policy->selects ? policy->selects : "all pods")
+		print_table_cell(&table, "POLICY", "%s", name)->width_max = 26;
+		print_table_cell(&table, "SELECTS", "%s", format_subject(arena, policy->selects))
 			->width_max = 14;
 		print_table_cell(&table, "INGRESS", "%s",
 				 format_rules(arena, policy->ingress, policy->ingress_rules))
@@ -139,8 +164,8 @@ static void print_policies(struct arena *arena, const Weft__Local__Policies *all
 		print_table_cell(&table, ">REFUSED",
 				 isupper((unsigned char)*policy->ns) ? "-" : "%s",
 				 format_packets(arena, policy->refused_packets));
-		if (isatty(STDOUT_FILENO) && strlen(policy->ns) + 1 + strlen(policy->name) > 26)
-			print_table_note(&table, "is %s/%s", policy->ns, policy->name);
+		if (isatty(STDOUT_FILENO) && strlen(name) > 26)
+			print_table_note(&table, "is %s", name);
 	}
 	print_table_end(&table);
 	for (size_t i = 0; i < all->n_policies; i++)

@@ -289,13 +289,13 @@ static void close_scope(struct lesson *lesson, const struct flow_party *party, b
 
 		if (flows_is_network_of(label, lesson->scope))
 			spec_for(lesson, ns,
-				 arena_printf(lesson->arena, "default-deny-learned-%s",
+				 arena_printf(lesson->arena, "deny-learned-%s",
 					      label->key + strlen(LABEL_MEMBER)),
 				 wrap("matchLabels", json_with(label->key, "")));
 	}
 	if (is_container(party))
 		return;
-	spec = spec_for(lesson, ns, arena_strdup(lesson->arena, "default-deny-learned"),
+	spec = spec_for(lesson, ns, arena_strdup(lesson->arena, "deny-learned"),
 			cJSON_CreateObject());
 	if (has_kube_dns)
 		allow(spec, EGRESS,

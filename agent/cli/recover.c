@@ -12,12 +12,14 @@
 
 #include "cli/enrol.h"
 #include "cli/print.h"
+#include "cli/yaml.h"
 #include "core/ledger/ledger.h"
 #include "wire/disk/disk.h"
 
 static void show_policies(const struct call *call, struct bytes packed)
 {
 	struct load_request load = { 0 };
+	cJSON *objects;
 
 	if (packed.len && !packed_policies_decode(packed, call->arena, &load)) {
 		print_line(stderr, "Its policies cannot be read: apply yours again afterwards.");
@@ -25,9 +27,13 @@ static void show_policies(const struct call *call, struct bytes packed)
 	}
 	print_line(stderr,
 		   load.n ? "It has these policies:" : "It has no policies, so all pods are open.");
+	objects = cJSON_CreateArray();
 	for (size_t i = 0; i < load.n; i++)
-		print_wrapped(stderr, "  ", "", SIZE_MAX, "%.*s", (int)load.objects[i].source.len,
-			      load.objects[i].source.data);
+		cJSON_AddItemToArray(
+			objects, cJSON_ParseWithLength((const char *)load.objects[i].source.data,
+						       load.objects[i].source.len));
+	yaml_write(stderr, objects);
+	cJSON_Delete(objects);
 }
 
 static void confirm(const struct call *call, const struct rows *old)

@@ -32,6 +32,7 @@ static const char *format_fault(char text[static TEXT_SENTENCE_MAX],
 				const Weft__Local__Fault *fault)
 {
 	time_t since_s = (time_t)fault->since_s;
+	int first_len = (int)strcspn(fault->what, ";"); /* what follows is a remark */
 	char since[64] = "";
 	struct tm local;
 
@@ -41,8 +42,8 @@ static const char *format_fault(char text[static TEXT_SENTENCE_MAX],
 		else
 			strftime(since, sizeof(since), " since %Y-%m-%d %H:%M", &local);
 	}
-	snprintf(text, TEXT_SENTENCE_MAX, "%s%s%s%s", fault->what, since,
-		 *fault->witness ? ", says " : "", fault->witness);
+	snprintf(text, TEXT_SENTENCE_MAX, "%.*s%s%s%s%s", first_len, fault->what, since,
+		 *fault->witness ? ", says " : "", fault->witness, fault->what + first_len);
 	return text;
 }
 
@@ -223,7 +224,7 @@ static void add_paths(struct table *table, const struct row *row)
 		row->n_faulty ? SHOW_BAD : SHOW_PLAIN;
 }
 
-static void add_row(struct table *table, const struct row *row)
+static void add_row(struct table *table, const struct row *row, bool has_containers)
 {
 	static const enum print_colour colours[RANKS] = { SHOW_BAD, SHOW_BAD, SHOW_PLAIN,
 							  SHOW_WARN };
@@ -233,7 +234,8 @@ static void add_row(struct table *table, const struct row *row)
 	print_table_cell(table, "STATE", "%s", format_state(table->arena, node))->colour =
 		colours[row->rank];
 	add_paths(table, row);
-	print_table_cell(table, ">PODS", node->answered ? "%u" : "-", node->pods);
+	print_table_cell(table, has_containers ? ">CONTAINERS" : ">PODS",
+			 node->answered ? "%u" : "-", node->pods);
 	print_table_cell(table, ">FREE", node->answered ? "%u" : "-", node->addresses_free);
 	print_table_cell(table, "VERSION", "%s", *node->version ? node->version : "-")->width_max =
 		12;
@@ -247,12 +249,12 @@ static void add_row(struct table *table, const struct row *row)
 				 node->warnings > 1 ? " (one of several)" : "", node->warning);
 }
 
-static void print_rows(struct arena *arena, const struct all *all)
+static void print_rows(struct arena *arena, const struct all *all, bool has_containers)
 {
 	struct table table = { arena };
 
 	for (size_t i = 0; i < all->query->n_nodes; i++)
-		add_row(&table, &all->rows[i]);
+		add_row(&table, &all->rows[i], has_containers);
 	print_table_end(&table);
 	if (all->query->isolated)
 		show_wrapped("note: ", "",
@@ -321,7 +323,7 @@ static enum exit_status status_all_run(const struct call *call, const Weft__Loca
 		print_all_json(call, &all, &whole);
 	} else {
 		faults_print(&whole);
-		print_rows(call->arena, &all);
+		print_rows(call->arena, &all, status->names);
 	}
 	free(all.rows);
 	return whole.health == HEALTH_BROKEN ? EXIT_NOT_READY : EXIT_OK;
@@ -367,18 +369,19 @@ static void encryption_print_summary(struct arena *arena, const Weft__Local__Sta
 {
 	const Weft__Local__Encryption *encryption = status->encryption;
 	uintmax_t all = encryption ? status_count_pairs(encryption, PAIR_STATES) : 0;
-	const char *what = all ? "nothing on this private network" : "only across public networks";
+	const char *what = all ? "not encrypted (private network)"
+			       : "encrypted only across public networks";
 
 	if (!encryption)
 		return;
 	if (all == 0 && encryption->rule == ENCRYPT_ALL)
-		what = encryption->trouble ? "required, but not possible here"
-					   : "all pod traffic to other nodes";
+		what = encryption->trouble ? "must be encrypted, which is not possible here"
+					   : "encrypted with all other nodes";
 	else if (encryption_is_on(encryption))
-		what = arena_printf(arena, "%ju of %ju %s with this node",
+		what = arena_printf(arena, "encrypted with %ju of %ju other node%s",
 				    (uintmax_t)status_count_pairs(encryption, PAIR_IS_ENCRYPTED),
-				    all, all == 1 ? "pair" : "pairs");
-	print_paragraph("encrypted", "%s; ports: %s", what, ports_text(arena, status));
+				    all, plural(all));
+	print_paragraph("traffic", "%s; ports: %s", what, ports_text(arena, status));
 }
 
 static void encryption_print(struct arena *arena, const Weft__Local__Status *status, bool verbose)
@@ -453,8 +456,9 @@ static void print_brief(const Weft__Local__Status *status)
 	print_paragraph("this node", "%s%s%s", print_format_node(TEXT_BUF(NODE), status->name),
 			*status->underlay ? " at " : "", status->underlay);
 	if (*status->range)
-		print_paragraph("pods", "%u here, in %s%s%s", status->pods_up, range,
-				*range && *status->range6 ? " and " : "", status->range6);
+		print_paragraph(status->names ? "containers" : "pods", "%u here, in %s%s%s",
+				status->pods_up, range, *range && *status->range6 ? " and " : "",
+				status->range6);
 	if (*status->leader)
 		print_paragraph("leader", "%.67s",
 				status->is_leader ? "this node" : status->leader);
@@ -529,7 +533,7 @@ static void print_cluster(const Weft__Local__Status *status)
 	print_leader(status);
 	print_paragraph("nodes", "%u, connected to %u of them", status->members,
 			status->connections_up);
-	print_paragraph("pods", "%u", status->pods_up);
+	print_paragraph(status->names ? "containers" : "pods", "%u", status->pods_up);
 	snprintf(blocks, sizeof(blocks), "; %u of %u blocks are free", status->blocks_free,
 		 status->blocks_total);
 	print_paragraph("addresses", "%u free, %u quarantined, in %u %s of this node%s",

@@ -6,6 +6,8 @@
 /* The name of the default network, for pods that have no LABEL_NETWORK. It is also the top-level
  * DNS domain for containers on any network, as in db.shop.weft. */
 #define WEFT_NETWORK "weft"
+/* The policy namespace of all pods that name no other, and so of all containers. */
+#define DEFAULT_NAMESPACE "default"
 
 /* ---- A plugin describes each interface of a container by these labels. */
 

@@ -365,7 +365,11 @@ enum fault_level {
 	X(FAULT_PUBLISHED_TAKEN, "published-taken", IS_NODE, \
 	  "port {detail} of {node} is published, but something else there is using it", \
 	  "visitors reach only one of the two", \
-	  "stop that program or container, which 'ss -lntup' shows, or publish another port")
+	  "stop that program or container, which 'ss -lntup' shows, or publish another port") \
+	X(FAULT_MOVED_ON, "moved-on", IS_CAUSE, "{peer} now belongs to another cluster", \
+	  "the pods of the two cannot reach each other", \
+	  "if the cluster was recovered without {node}, stop weftd there, run 'weftd " \
+	  "--reset=force', and join again. Otherwise run 'weftctl forget {peer}'")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

@@ -213,7 +213,7 @@ def learn_policy(screen, rig):
     for node in rig.nodes:
         policies.wait_enforcement(node)
     traffic.assert_verdicts([query], [attack])
-    flows.wait_for(n1, "shop/intruder shop/db tcp/5432 refused shop/default-deny-learned")
+    flows.wait_for(n1, "shop/intruder shop/db tcp/5432 refused shop/deny-learned")
     screen.step("web still reaches db, and an intruder does not; weftctl flows says:")
     screen.say()
     screen.detail(n1.weftctl("flows", "--namespace=shop"), 4)

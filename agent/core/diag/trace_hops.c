@@ -132,9 +132,14 @@ static void conclude(struct hop_builder *t, enum hop_result verdict, const char 
 
 static void report_refusal(struct hop_builder *t, const struct packet_trace *seen)
 {
+	bool is_apart = strcmp(seen->comment, DENY_LOG_APART) == 0;
+
 	t->refused = true;
-	add_hop(t, HOP_DROPPED, "refused by network policy", out_text(t->out, "%s", seen->comment));
-	conclude(t, HOP_DROPPED, out_text(t->out, "refused by a policy on %s", t->node),
+	add_hop(t, HOP_DROPPED, is_apart ? "refused" : "refused by network policy",
+		out_text(t->out, "%s", seen->comment));
+	conclude(t, HOP_DROPPED,
+		 is_apart ? "refused, because " DENY_LOG_APART
+			  : out_text(t->out, "refused by a policy on %s", t->node),
 		 seen->last.protocol == PROTOCOL_ICMP || seen->last.port
 			 ? flow_command(t, "policy explain", seen->last)
 			 : "weftctl policy");

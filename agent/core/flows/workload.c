@@ -72,6 +72,20 @@ static const char *name_of_container(const char *title, const struct labels *lab
 	return service ?: title;
 }
 
+/* Compose names a project's networks PROJECT_NETWORK and, unless the file says otherwise, its
+ * containers PROJECT-SERVICE-NUMBER. Returns NULL if the names show no project. */
+static const char *project_of(const char *title, const char *network, struct arena *arena)
+{
+	const char *end = strrchr(network, '_');
+
+	for (size_t i = 0; network[i] && title[i] && (i == 0 || network[i - 1] == title[i - 1]);
+	     i++)
+		if (network[i] == '_' && title[i] == '-')
+			end = network + i;
+	return end && end > network ? arena_printf(arena, "%.*s", (int)(end - network), network)
+				    : NULL;
+}
+
 /* Whether the label differs between a pod and its replacement, or changes while it runs. Such
  * labels are left out, or every rollout would appear as a new workload. */
 static bool is_transient(const struct label *label)
@@ -98,18 +112,22 @@ struct workload workload_of_pod(const char *title, const struct pod_identity *id
 	const struct labels *all = &identity->labels;
 	struct label *labels = arena_array(arena, all->n + 1, sizeof(*labels));
 	struct pod_identity lasting = *identity;
-	const char *network = NULL;
+	const char *network = NULL, *project = NULL;
 
 	lasting.labels = (struct labels){ 0, labels };
 	for (size_t i = 0; i < all->n; i++) {
-		if (!network && begins_with(all->items[i].key, LABEL_MEMBER))
-			network = all->items[i].key + strlen(LABEL_MEMBER);
+		if (!project && begins_with(all->items[i].key, LABEL_MEMBER)) {
+			const char *name = all->items[i].key + strlen(LABEL_MEMBER);
+
+			network = network ?: name;
+			project = project_of(title, name, arena);
+		}
 		if (!is_transient(&all->items[i]))
 			labels[lasting.labels.n++] = all->items[i];
 	}
 	return (struct workload){
 		.type = END_POD,
-		.scope = network ?: identity->ns,
+		.scope = project ?: network ?: identity->ns,
 		.name = network ? name_of_container(title, all) : name_of_pod(title, all, arena),
 		.identity = identity_pack(&lasting, arena),
 	};

@@ -117,7 +117,7 @@ static const char *mismatch(struct member_ctx *ctx, const struct hello *hello)
 				ctx->settings->etcd ? "etcd" : "the ConfigMap");
 	if (!uuid_is_zero(&hello->cluster) && !uuid_is_zero(own_cluster(ctx)) &&
 	    !uuid_eq(&hello->cluster, own_cluster(ctx)))
-		return "it belongs to another cluster: two clusters never merge";
+		return HELLO_OTHER_CLUSTER;
 	if (port)
 		return port;
 	if (hello->range.ip == ctx->settings->range.ip &&

@@ -499,6 +499,9 @@ struct dial_target {
 	struct instant since; /* when dials to this address began to fail */
 };
 
+/* A target's `why`, if a node of another cluster has answered there. */
+#define HELLO_OTHER_CLUSTER "it belongs to another cluster: two clusters never merge"
+
 /* Counts of connections and members. When any of them changes, we reconsider whom to dial. */
 struct dial_inputs {
 	size_t up, lasting, in_flight, members, rows;

@@ -94,7 +94,7 @@ const char *deny_log_cause(struct policy_ctx *ctx, const struct flow *flow,
 		return "the kernel has no rules for this pod";
 	acl_evaluate(ctx->policies, flow, false, &out->arena, &all);
 	if (ruling->reason == RULING_OTHER_NETWORK)
-		return "they share no network";
+		return DENY_LOG_APART;
 	if (ruling->by && !ruling->allowed)
 		return out_text(out, "denied by %s/%.120s, spec.%s[%zu]", policy_scope(ruling->by),
 				ruling->by->name, side, ruling->rule);

@@ -28,8 +28,6 @@
 #include "core/pod/pod.h"
 #include "core/route/route.h"
 
-#define DEFAULT_NAMESPACE "default"
-
 struct conn;
 struct pod;
 struct policies;
@@ -62,6 +60,7 @@ void deny_log_packet(struct policy_ctx *ctx, const struct event *event);
  * the current policies, which may have changed since the packet was dropped. */
 const char *deny_log_cause(struct policy_ctx *ctx, const struct flow *flow,
 			   enum direction direction, uint64_t chain);
+#define DENY_LOG_APART "they share no network" /* the one cause that is no policy */
 
 /* ---- slice.c: one block's endpoint slice */
 

@@ -25,9 +25,26 @@ static const char *value_of(struct status_ctx *ctx, const struct fault_draft *fa
 			     : "";
 }
 
-static const char *expand(struct status_ctx *ctx, const struct fault_draft *fault, const char *rest)
+/* Docker's users have no pods. This takes only our own sentences, since a name may be "pod" too. */
+static const char *in_users_words(struct status_ctx *ctx, const char *text)
 {
-	const char *done = "";
+	const char *done = "", *rest = text;
+
+	for (const char *at = text; ctx->settings->names && (at = strstr(at, "pod")); at += 3) {
+		const char *end = at + 3 + (at[3] == 's');
+
+		if ((at > text && at[-1] != ' ') || (*end && !strchr(" ,.;", *end)) ||
+		    begins_with(end, " range"))
+			continue;
+		done = out_text(ctx->out, "%s%.*scontainer", done, (int)(at - rest), rest);
+		rest = at + 3;
+	}
+	return *done ? out_text(ctx->out, "%s%s", done, rest) : text;
+}
+
+static const char *expand(struct status_ctx *ctx, const struct fault_draft *fault, const char *text)
+{
+	const char *done = "", *rest = in_users_words(ctx, text);
 
 	for (const char *word; (word = strchr(rest, '{')); rest = word + strcspn(word, "}") + 1)
 		done = out_text(ctx->out, "%s%.*s%s", done, (int)(word - rest), rest,
@@ -55,7 +72,7 @@ Weft__Local__Fault *fault_draft_complete(struct status_ctx *ctx, struct fault_dr
 		fault.next = expand(ctx, &fault, k8s && row->k8s_hint ? row->k8s_hint : row->hint);
 	ret->code = fault.code;
 	ret->what = fault.what;
-	ret->effect = fault.effect ?: row->effect ?: "";
+	ret->effect = fault.effect ?: in_users_words(ctx, row->effect ?: "");
 	ret->next = fault.next;
 	ret->since_s = fault.since_s;
 	ret->node = fault.node ?: "";

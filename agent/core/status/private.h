@@ -132,6 +132,8 @@ size_t targets_count_missed(const struct status_ctx *ctx);
 size_t targets_seeds(struct status_ctx *ctx, Weft__Local__Seed ***ret);
 /* Counts the --peer addresses that refuse this node. Returns 0 while any peer is connected. */
 size_t targets_refusing(struct status_ctx *ctx, const Weft__Local__Target **ret_first);
+/* Returns the name of a member at whose address a node of another cluster answers, or NULL. */
+const char *targets_moved_on(const struct status_ctx *ctx);
 /* True if a connection attempt has failed and no peer is connected. */
 bool targets_all_missed(const struct status_ctx *ctx);
 

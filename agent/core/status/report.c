@@ -324,6 +324,15 @@ static void fill_kernel(struct status_ctx *ctx, Weft__Local__Status *report)
 	kernel->transit_packets = last_pass->dropped[DROP_TRANSIT];
 }
 
+/* A container is a pod on each of its networks, and counts once. */
+static bool is_counted(const struct status_ctx *ctx, const struct pod *pod)
+{
+	const struct held_identity *identity = acl_identity_at(ctx->policy->policies, pod->ip);
+
+	return pod->state == POD_UP && pod->has_veth &&
+	       !(identity && identity_label(identity, LABEL_ADDRESS));
+}
+
 static void fill_addresses(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	struct blocks_counts counts = blocks_count(&ctx->ipam->blocks);
@@ -344,8 +353,7 @@ static void fill_addresses(struct status_ctx *ctx, Weft__Local__Status *report)
 	report->addresses_free = counts.free;
 	report->addresses_quarantined = counts.quarantined;
 	for (size_t i = 0; i < ctx->ipam->pods.n; i++)
-		report->pods_up += ctx->ipam->pods.items[i]->state == POD_UP &&
-				   ctx->ipam->pods.items[i]->has_veth;
+		report->pods_up += is_counted(ctx, ctx->ipam->pods.items[i]);
 }
 
 static void fill_node(struct status_ctx *ctx, Weft__Local__Status *report)
@@ -358,6 +366,8 @@ static void fill_node(struct status_ctx *ctx, Weft__Local__Status *report)
 	report->ipv6_only = ctx->settings->ipv6_only;
 	report->names = ctx->settings->names;
 	report->port = ctx->settings->port;
+	report->page_port = ctx->settings->metrics_port;
+	report->k8s_namespace = ctx->settings->k8s ? ctx->settings->k8s_namespace : "";
 	report->pid = ctx->settings->pid;
 	report->state = health_agent_state(ctx);
 	report->detail = health_detail(ctx, &detail_code);

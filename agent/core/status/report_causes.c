@@ -331,6 +331,10 @@ void report_causes(struct status_ctx *ctx, Weft__Local__Status *report)
 			ctx->route->wg.trouble == WG_NO_MODULE ? "modprobe wireguard" : NULL);
 	if (ctx->route->wg.trouble && wg_is_needed_by_default(ctx->route))
 		add_public_network(ctx, report);
+	if (!ctx->settings->k8s && targets_moved_on(ctx))
+		report_add(ctx, report,
+			   (struct fault_draft){ FAULT_MOVED_ON, ctx->settings->name,
+						 .peer = targets_moved_on(ctx) });
 	add_wrong_secret(ctx, report);
 	FOR_EACH_CONN (conn, &ctx->member->conns) {
 		if (conn->state != CONN_UP || conn->is_copy)

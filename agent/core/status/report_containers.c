@@ -4,13 +4,19 @@
 
 #include <stdlib.h>
 
+#include "core/flows/flows.h"
+
 enum { LOST_SHOWN = 3 };
 
 static Weft__Local__Container *container_of(struct status_ctx *ctx, const struct named_pod *pod)
 {
 	Weft__Local__Container *ret = OUT_NEW(ctx->out, container);
 	const char **names = names_of(pod, &ctx->out->arena);
+	struct workload workload = workload_of_pod(
+		pod->name, identity_unpack(pod->identity, &ctx->out->arena), &ctx->out->arena);
 
+	ret->application = out_text(ctx->out, "%s", workload.scope);
+	ret->workload = out_text(ctx->out, "%s", workload.name);
 	ret->network = out_text(ctx->out, "%s", pod->network);
 	while (names[ret->n_names])
 		ret->n_names++;
@@ -31,9 +37,10 @@ static Weft__Local__Container *container_of(struct status_ctx *ctx, const struct
 static int compare_containers(const void *a, const void *b)
 {
 	const Weft__Local__Container *x = *(void *const *)a, *y = *(void *const *)b;
-	int order = strcmp(x->network, y->network) ?: strcmp(x->names[0], y->names[0]);
+	int order = strcmp(x->application, y->application) ?: strcmp(x->workload, y->workload);
 
-	return order ?: strcmp(x->node, y->node);
+	order = order ?: strcmp(x->names[0], y->names[0]) ?: strcmp(x->address, y->address);
+	return order ?: strcmp(x->network, y->network);
 }
 
 void report_containers(struct status_ctx *ctx, size_t max, Weft__Local__Status *report)

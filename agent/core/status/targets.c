@@ -121,6 +121,18 @@ static const char *node_at(const struct status_ctx *ctx, const struct dial_targe
 	return "";
 }
 
+const char *targets_moved_on(const struct status_ctx *ctx)
+{
+	for (size_t i = 0; i < ctx->member->dial.n; i++) {
+		const struct dial_target *target = &ctx->member->dial.targets[i];
+
+		if (target->why && strcmp(target->why, HELLO_OTHER_CLUSTER) == 0 &&
+		    *node_at(ctx, target) && !dial_is_reached(ctx->member, target))
+			return node_at(ctx, target);
+	}
+	return NULL;
+}
+
 /* A peer that refuses this node as a stranger greets it too, so we wait for the peer's PING. */
 static bool is_accepted_at(const struct status_ctx *ctx, const struct dial_target *target)
 {

@@ -90,6 +90,8 @@ static const struct field_rule {
 } rules[] = {
 	{ FIELD(Address, pod), .key = "pod_name" },
 	{ FIELD(Encryption, trouble_text), .omitted = true },
+	{ FIELD(Status, page_port), .omitted = true },
+	{ FIELD(Status, k8s_namespace), .omitted = true },
 	{ FIELD(Event, at_ms), .omitted = true },
 	{ FIELD(Event, age_ms), .omitted = true },
 	{ FIELD(Explanation, kubernetes), .omitted = true },

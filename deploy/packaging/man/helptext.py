@@ -43,7 +43,7 @@ def verbs(weftctl):
 
 def options(weftctl):
     """Returns the usage and description of each option that all commands accept."""
-    return re.findall(r"(?m)^  (-\S+(?: \S+)?)  +(.*)", output(*weftctl, "help"))
+    return re.findall(r"(?m)^  (-\S+(?: \S+)?)  +(.*)", output(*weftctl, "help", "--all"))
 
 
 def flags(weftd):

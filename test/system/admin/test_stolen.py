@@ -173,6 +173,11 @@ class TestManager:
             assert not knows(node, n1) and not knows(node, n4)
             assert len(node.weftctl_json("token", "list")["tokens"]) == 1
 
+    def test_old_manager_learns_that_it_is_out(self, cluster, screen):
+        n1, n2, _, _ = cluster.nodes
+        assert "another cluster" in n1.agent.wait_code("moved-on")["verdict"]
+        screen(n1.weftctl_refusal(*n2.invitation()))
+
     def test_recovery_outlasts_a_restart(self, cluster):
         _, n2, n3, _ = cluster.nodes
         uuid = n2.agent.status()["cluster_uuid"]
@@ -182,6 +187,7 @@ class TestManager:
     def test_policies_outlast_the_loss_of_all_managers(self, cluster):
         _, n2, n3, _ = cluster.nodes
         cluster.power_off(n2)
+        assert "\nkind: NetworkPolicy\n" in n3.weftctl("recover", check=False).stderr
         n3.enrol("recover", "--yes")
         db = n3.add_pod("db", app="db")
         wait_open(Dial(cluster.web3, db))

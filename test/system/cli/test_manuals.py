@@ -164,7 +164,7 @@ def read_page(installed, name):
 def test_weftctl_page_has_the_help_of_each_verb(installed):
     page = read_page(installed, "weftctl.8")
     verbs = re.findall(r"(?m)^  ([a-z]+(?: [a-z]+)?)(?: +[A-Z[]|  |$)",
-                       installed.run("weftctl", "help"))
+                       installed.run("weftctl", "help", "--all"))
     assert len(verbs) > 20
     for verb in set(verbs) - {"help"}:
         assert words_of(installed.run("weftctl", "help", *verb.split()).split("\n\n", 1)[1]) in page

@@ -65,9 +65,15 @@ def test_help_of_a_group_lists_its_subcommands(weftctl, group, subcommands):
 @pytest.fixture
 def helps(weftctl):
     """The help text of every command, by its name."""
-    names = re.findall(r"(?m)^  ([a-z][a-z-]+(?: [a-z]+)?) ", weftctl("help"))
+    names = re.findall(r"(?m)^  ([a-z][a-z-]+(?: [a-z]+)?) ", weftctl("help", "--all"))
     assert "client add" in names
     return {name: weftctl("help", *name.split()) for name in names}
+
+
+def test_first_help_fits_one_screen(weftctl, screen):
+    lines = weftctl("--help").splitlines()
+    assert len(lines) < 24 and max(map(len, lines)) <= 80
+    screen(weftctl("--help"))
 
 
 def test_help_describes_each_option_once(helps):

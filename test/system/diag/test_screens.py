@@ -23,8 +23,8 @@ SCREENS = ("status", "status -v", "status --all", "peers", "peers -v", "pods", "
            "events", "events --all", "doctor -v", "test {node}", "trace {pod}1 {pod}2", "test",
            "who {pod}2", "policy", "policy list", "policy explain {pod}1 {pod}2 80", "config",
            "set", "reload", "secret", "ipam", "leader", "version", "help", "names",
-           "client list", "route list", "publish list", "multicast list", "flows",
-           "forget nobody-{node}{node}")
+           "client list", "route list", "publish list", "multicast list", "flows", "page",
+           "help --all", "forget nobody-{node}{node}")
 # These print one sentence, or a command to paste.
 CHANGING = {"init", "token", "join", "leave", "attach", "detach", "rotate-key", "range", "ledger",
             "promote", "demote", "recover"}

@@ -25,3 +25,26 @@ TEST(pods_are_named_after_their_controllers)
 		CHECK_STR(workload_of_pod(cases[i].title, &identity, &arena).name, cases[i].wanted);
 	}
 }
+
+TEST(containers_are_grouped_by_their_compose_project)
+{
+	static const struct {
+		const char *title, *wanted;
+		struct label network;
+	} cases[] = {
+		{ "blog-db-1", "blog", { LABEL_MEMBER "blog_back", "" } },
+		{ "blog-db-1", "blog", { LABEL_MEMBER "blog_back_end", "" } },
+		{ "my_blog-db-1", "my_blog", { LABEL_MEMBER "my_blog_back", "" } },
+		{ "postgres", "my_blog", { LABEL_MEMBER "my_blog_default", "" } },
+		{ "web", "site", { LABEL_MEMBER "site", "" } },
+		{ "-", "_x", { LABEL_MEMBER "_x", "" } },
+	};
+	SCOPED_ARENA(arena);
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		struct pod_identity identity = { DEFAULT_NAMESPACE, { 1, &cases[i].network } };
+
+		CHECK_STR(workload_of_pod(cases[i].title, &identity, &arena).scope,
+			  cases[i].wanted);
+	}
+}

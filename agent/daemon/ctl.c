@@ -443,10 +443,8 @@ static struct request request_for_page(struct agent *agent, const struct page_re
 		.n_rows = page->asked == PAGE_NODES ? OVERVIEW_ROWS : 1,
 	};
 
-	/* Any local user can read the page, so it lists containers only with --names, when the
-	 * node's DNS server already makes their names available on the host. The extra one tells
-	 * whether there are more. */
-	if (page->asked == PAGE_CONTAINERS && agent->config.names)
+	/* The extra one tells whether there are more. */
+	if (page->asked == PAGE_CONTAINERS)
 		overview.containers_max = PAGE_CONTAINERS_MAX + 1;
 	if (page->asked == PAGE_FLOWS)
 		return (struct request){ REQUEST_QUERY, .query = flows };

@@ -1,10 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Shows the table of published ports, WireGuard clients, routes and multicast groups.
+// Shows the table of WireGuard clients, routes and multicast groups.
 import { setParts, shorten } from "./format.js";
-
-const ofPorts = ({ ports, route, targets, why }) => ({
-  kind: "published", what: `${ports} on ${route.through || "no node"}`, scopes: route.scopes,
-  state: why || targets, bad: Boolean(why) || !route.through });
 
 const ofClient = ({ name, address, node, networks }) =>
   ({ kind: "client", what: `${name}, ${address}`, scopes: networks, state: `on ${node}` });
@@ -26,10 +22,9 @@ function fillRow({ kind, what, scopes, state, bad }) {
                   ["td", shorten(state, 60), bad ? "bad" : null]]);
 }
 
-export function showAccess({ publications = [], clients = [], routes = [], open_hosts = [],
-                             multicast = [] }) {
-  const rows = [publications.map(ofPorts), clients.map(ofClient), routes.map(ofRoute),
-                open_hosts.map(ofHost), multicast.flatMap(ofMulticast)].flat();
+export function showAccess({ clients = [], routes = [], open_hosts = [], multicast = [] }) {
+  const rows = [clients.map(ofClient), routes.map(ofRoute), open_hosts.map(ofHost),
+                multicast.flatMap(ofMulticast)].flat();
   d3.select("#access-part").attr("hidden", rows.length ? null : "");
   d3.select("#access").selectAll("tr").data(rows).join("tr").each(fillRow);
 }

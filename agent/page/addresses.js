@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Shows each node's addresses: a grid of 8 by 8 squares for each block of 64 addresses.
-import { count, number, setText, shorten } from "./format.js";
+import { count, countPods, number, setText, shorten } from "./format.js";
 
 // In a larger cluster, only the nodes with the most pods are shown.
 const NODES_MAX = 42;
@@ -16,7 +16,7 @@ function squares(blocks, offsetsOf) {
 function drawBlocks(node) {
   // For a node with many blocks, the agent sends only the fullest ones.
   const { blocks } = node, hidden = node.n_blocks - blocks.length;
-  const label = `${node.name}: ${count(node.pods, "pod")} in ${count(node.n_blocks, "block")}`;
+  const label = `${node.name}: ${countPods(node.pods)} in ${count(node.n_blocks, "block")}`;
   const layers = Object.entries({
     free: block => block.used ? ALL : [],
     unreported: block => block.used ? [] : ALL,
@@ -25,7 +25,7 @@ function drawBlocks(node) {
   });
   const item = d3.select(this).attr("class", node.blamed ? "bad" : null)
     .attr("title", [label, ...blocks.map(block =>
-      block.prefix + (block.used ? "" : ": its pods are not known here"))].join("\n"));
+      block.prefix + (block.used ? "" : ": its use is not known here"))].join("\n"));
   item.select("svg").attr("role", "img").attr("aria-label", label)
     .attr("viewBox", `0 0 ${Math.max(blocks.length, 1) * PITCH - 1} 8`)
     .selectAll("path").data(layers).join("path")

@@ -5,7 +5,7 @@
 // instead: a square of many bars that also shows recent measurements.
 import { isFault } from "./cluster.js";
 import { barOf } from "./view.js";
-import { TONES, count, millis, shorten } from "./format.js";
+import { TONES, countPods, millis, shorten } from "./format.js";
 
 // Tiles are used in clusters of up to this many nodes.
 export const TILE_NODES_MAX = 6;
@@ -108,7 +108,7 @@ function drawNumber(pen, palette, { cell, tiled }, row, column, { state, us, los
 
 function drawNode(pen, palette, cell, place, node) {
   const middle = (place + 0.5) * cell, size = Math.max(10, Math.min(13, cell / 9));
-  const lines = [node.underlay, node.away ? node.liveness : count(node.pods, "pod")];
+  const lines = [node.underlay, node.away ? node.liveness : countPods(node.pods)];
   pen.textAlign = "center";
   pen.fillStyle = node.blamed ? palette.bad : palette.ink;
   pen.font = `600 ${size * 1.45}px ${palette.sans}`;

@@ -3,6 +3,9 @@
 
 export const number = n => n.toLocaleString("en");
 export const count = (n, noun) => `${number(n)} ${noun}${n === 1 ? "" : "s"}`;
+// What this node's user calls a pod. main.js sets it.
+export const words = { pod: "pod" };
+export const countPods = n => count(n, words.pod);
 export const millis = us => `${(us / 1000).toFixed(us < 1000 ? 2 : us < 100000 ? 1 : 0)} ms`;
 
 // Formats a Unix time in the browser's time zone. The date is included unless it is today.

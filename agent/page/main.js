@@ -6,14 +6,14 @@ import { showAddresses } from "./addresses.js";
 import { hasOpenGroup, showMatrix } from "./matrix.js";
 import { readCluster } from "./cluster.js";
 import { showAccess } from "./access.js";
-import { showContainers } from "./containers.js";
+import { putApplicationsFirst, showPublished, showWorkloads } from "./containers.js";
 import { showEvents } from "./events.js";
 import { showMap } from "./map.js";
 import { fetchFlows } from "./recording.js";
 import { showNodes } from "./nodes.js";
 import { showTrace } from "./trace.js";
 import { showVerdict } from "./verdict.js";
-import { clock, setText } from "./format.js";
+import { clock, setText, words } from "./format.js";
 
 const POLL_MS = 2000;
 const TIMEOUT_MS = 5000;
@@ -71,9 +71,10 @@ async function refreshDetails(status) {
   showAddresses(last.cluster);
   showNodes(last.cluster, status);
   showEvents(events.events, status);
-  showAccess(status.n_access ? await ask("access.json") : {});
-  if (status.names)
-    showContainers(await ask("containers.json"));
+  const access = status.n_access ? await ask("access.json") : {};
+  showAccess(access);
+  showPublished(access);
+  showWorkloads(await ask("containers.json"));
 }
 
 // Fetching flows puts load on every node, so the slower it is, the longer the pause after it.
@@ -89,10 +90,13 @@ async function refresh() {
   const changed = text !== last.status;
   last.stale ||= changed;
   const due = detailsAreDue();
+  words.pod = status.names ? "container" : "pod";
+  putApplicationsFirst(status.health !== "broken" && !status.verdict.next && !status.faults.length);
   // Show a new status immediately: fetching a large cluster's nodes takes seconds, and may fail.
   if (changed)
     showVerdict(status, last.cluster ?? readCluster({ nodes: [] }, status));
   d3.select("#flows-part").attr("hidden", status.flows ? null : "");
+  d3.select("#flows-off").attr("hidden", status.flows ? "" : null);
   if (status.flows && performance.now() >= (last.mapDueAt ?? 0))
     refreshMap();
   if (due)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Shows the table of nodes, with the least healthy ones first.
-import { setParts, setText, shorten } from "./format.js";
+import { setParts, setText, shorten, words } from "./format.js";
 
 const ROWS_MAX = 200;
 
@@ -29,6 +29,7 @@ export function showNodes({ nodes }, status) {
   const known = nodes.filter(node => !node.abridged || node.blamed || node.silent);
   const shown = d3.sort(known, node => -2 * node.blamed - node.silent, node => -(lossOf(node) ?? 0))
     .slice(0, ROWS_MAX);
+  setText("#pods-heading", words.pod === "pod" ? "Pods" : "Containers");
   setText("#nodes-of", shown.length < nodes.length
     ? `${shown.length} shown; weftctl status --all lists them all` : "worst first");
   d3.select("#nodes").selectAll("tr").data(shown).join("tr").attr("title", node => node.name)

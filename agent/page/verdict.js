@@ -2,7 +2,7 @@
 // Shows the top of the status page: a one-sentence summary of the cluster's health (the "verdict"),
 // three key figures, and the faults with advice on fixing them.
 import { countOf, isFault } from "./cluster.js";
-import { clock, count, list, millis, number, setText, setParts } from "./format.js";
+import { clock, count, countPods, list, millis, number, setText, setParts } from "./format.js";
 
 const capital = text => text.replace(/^./, letter => letter.toUpperCase());
 
@@ -27,7 +27,7 @@ const QUERY_REMARKS = {
 
 function lead({ query }, { nodes }) {
   const names = some => list(some.map(node => node.name));
-  const pods = some => count(d3.sum(some, node => node.pods), "pod");
+  const pods = some => countPods(d3.sum(some, node => node.pods));
   const blamed = nodes.filter(node => node.blamed), unheard = nodes.filter(node => !node.answered);
   return [
     `${pods(nodes)} on ${count(nodes.length, "node")}` +
@@ -65,8 +65,8 @@ function faultParts({ what, effect, next, check, since_s, witness }, tone) {
           ["br", ""], ...withCommands(next), ...check ? [["br", ""], ...withCommands(check)] : []];
 }
 
-// Warnings are only counted here. Their text may contain pod names, which must not appear on a page
-// that any local user can read.
+// Warnings are only counted here, because their text may have details that not every local user
+// should read.
 function showFaults({ name, health, verdict, faults, more_faults, n_warnings }) {
   const others = faults.filter(fault => fault.what !== verdict.what);
   const tone = health === "broken" ? "bad" : "warn";

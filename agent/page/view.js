@@ -3,7 +3,7 @@
 // cell covers. A row or column is called a "band". It represents one node or, in a large cluster, a
 // group of nodes that are adjacent when sorted by name.
 import { countOf, isFault, pathOf, rank } from "./cluster.js";
-import { TONES, count, describePath, millis, number, shorten } from "./format.js";
+import { TONES, count, countPods, describePath, millis, number, shorten } from "./format.js";
 
 const BANDS_MAX = 60;
 const GROUPS_MAX = 32;
@@ -60,7 +60,7 @@ function describeGroup(paths) {
 }
 
 function describeNode({ underlay, liveness, pods, silent }) {
-  return [underlay, liveness, count(pods, "pod"), silent && "no answer"]
+  return [underlay, liveness, countPods(pods), silent && "no answer"]
     .filter(Boolean).join(", ");
 }
 

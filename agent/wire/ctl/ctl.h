@@ -211,13 +211,14 @@ struct bytes page_http_encode(const struct page_request *request, struct bytes j
  * handled. Long lists are truncated.
  */
 
-enum { PAGE_EVENTS_MAX = 40, PAGE_CONTAINERS_MAX = 200 };
+enum { PAGE_EVENTS_MAX = 40, PAGE_CONTAINERS_MAX = 2000 };
 
 const char *page_json_status(const struct overview *overview, struct arena *arena);
 /* Builds the list of nodes with their probe results. In a cluster of more than OVERVIEW_ROWS nodes,
  * `outline` selects an abridged form, which has all faulty paths, a sample of the healthy ones, and
  * the blocks of only the fullest nodes. */
 const char *page_json_nodes(const struct overview *overview, bool outline, struct arena *arena);
+/* Lists the workloads, each with the number of its pods or containers, and their first nodes. */
 const char *page_json_containers(const struct overview *overview, struct arena *arena);
 const char *page_json_access(const struct overview *overview, struct arena *arena);
 const char *page_json_flows(const Weft__Local__Query *query, struct arena *arena);

@@ -5,8 +5,8 @@ import random
 
 import pytest
 
-from wefttest import Cluster, flows, metrics, policies, port_forward, traffic
-from wefttest.page.browser import Browser, need_chromium
+from wefttest import Cluster, flows, metrics, policies, port_forward, traffic, wait_until
+from wefttest.page.browser import PHONE, Browser, need_chromium
 from wefttest.pod import cni_config
 from wefttest.traffic import Dial
 
@@ -47,6 +47,9 @@ def test_map_is_readable_and_explains_a_refusal(size):
         browser.screen()
         browser.open(port_forward.open_to(cluster.nodes[0]))
         browser.wait_text("#flows-of", f"{size} workloads")
+        browser.wait_text("#workloads-of", f"{size} workloads")
+        assert browser.value("document.querySelector('header').nextElementSibling.id"
+                             ) == "applications"
         browser.save_screenshot(f"map-{size}")
         gap, font = browser.value(MEASURE)
         assert gap >= font >= 10
@@ -57,3 +60,7 @@ def test_map_is_readable_and_explains_a_refusal(size):
         browser.wait_text("#flows-chosen", f"{own}/{first}")
         browser.value("document.querySelector('#map-links .refused').onclick()")
         assert "allowed" not in browser.wait_text("#flows", f"tcp/5432, refused by {own}/db")
+        browser.screen(PHONE)
+        wait_until(lambda: browser.value("document.documentElement.scrollWidth") <= PHONE[0], 30,
+                   "the page to fit a phone")
+        browser.save_screenshot(f"phone-{size}")

@@ -56,7 +56,7 @@ class TestTour:
         assert read_until(tour, r"^  (http://\S+)", [])[1] == url
         browser.wait_text("#verdict", "All is well on 3 nodes", TOUR_S)
         browser.wait_text("#facts", "6 of 6", TOUR_S)
-        browser.wait_text("#lead", "10 pods on 3 nodes")
+        browser.wait_text("#lead", "10 containers on 3 nodes")
         assert "connection to" not in browser.wait_text("#events", "all is well")
         browser.wait_text("#nodes", "n1 (leader)\talive\t192.168.56.11\t")
         browser.save_screenshot("healed")
@@ -88,8 +88,8 @@ class TestTour:
 def show(browser):
     """show(size, screen, mark) opens the page of a made-up cluster. It must stay at its server."""
     def open_page(size, screen, mark="", containers=None, access=None):
-        server.documents = made_up.cluster(size, mark) | {"containers": containers,
-                                                          "access": access}
+        server.documents = made_up.cluster(size, mark) | {
+            "containers": containers or {"workloads": []}, "access": access}
         server.documents["status"]["n_access"] = len(access or ())
         server.documents["status"]["names"] = bool(containers)
         browser.screen(screen, "dark")
@@ -140,15 +140,21 @@ def test_diagonal_cell_describes_its_node(browser, show):
     browser.wait_text("#cell-info", "10.20.0.1")
 
 
-def test_containers_are_shown_as_a_real_agent_lists_them(browser, show):
+def top_of(browser, selector):
+    return browser.value(f"document.querySelector('{selector}').getBoundingClientRect().top")
+
+
+def test_fault_comes_before_the_applications(browser, show):
     def listed():
         document = json.loads(web.get(cluster.nodes[0], "/containers.json").body)
-        return document["containers"] and document
+        return document["workloads"] and document
     with Cluster(1, [metrics.OPEN]) as cluster:
-        db = add_container(cluster.nodes[0], "shop-db-1", "shop", "alias.weft/db", runtimeConfig={
+        add_container(cluster.nodes[0], "shop-db-1", "shop_back", "alias.weft/db", runtimeConfig={
             "portMappings": [{"hostPort": 8080, "containerPort": 80}]})
-        show(5, DESKTOP, containers=wait_until(listed, 30, "the container"))
-    browser.wait_text("#containers", f"shop\tshop-db-1, db\t{db.address}\tn1\t8080")
+        show(5, PHONE, containers=wait_until(listed, 30, "the container"))
+    shown = browser.wait_text("#workloads", "8080")
+    assert shown.split() == ["shop", "1", "container", "db", "8080:80/tcp", "n1"]
+    assert top_of(browser, "#advice") < top_of(browser, "#paths") < top_of(browser, "#workloads")
 
 
 def test_routes_and_groups_are_shown_as_a_real_agent_lists_them(browser, show):
@@ -166,8 +172,10 @@ def test_routes_and_groups_are_shown_as_a_real_agent_lists_them(browser, show):
     laptop = {"name": "laptop", "address": "10.32.1.2", "node": "n1", "networks": "shop"}
     show(5, DESKTOP, access=document | {"clients": [laptop]})
     for row in ("laptop, 10.32.1.2\tshop\ton n1", "through n1; n2 is unavailable",
-                "shop\t1 joined", "443 on n1\tshop\tweb on n1", "nothing called mail runs"):
+                "shop\t1 joined"):
         browser.wait_text("#access", row)
+    for words in "n1: 443", "web on n1", "nothing called mail runs":
+        browser.wait_text("#published", words)
     browser.save_screenshot("access")
 
 

@@ -137,11 +137,12 @@ class Browser:
             self.call("Input.dispatchMouseEvent", type=kind, button="left", clickCount=1,
                       x=box["x"] + box["width"] / 2, y=box["y"] + box["height"] / 2)
 
-    def screenshot(self):
-        """Of the whole page, as PNG."""
+    def screenshot(self, height=None):
+        """Of the whole page, or of its top, as PNG."""
         box = self.value("document.body.getBoundingClientRect().toJSON()")
         shot = self.call("Page.captureScreenshot", captureBeyondViewport=True, clip={
-            "x": 0, "y": 0, "width": box["width"], "height": box["height"], "scale": 1})
+            "x": 0, "y": 0, "width": box["width"], "height": height or box["height"],
+            "scale": 1})
         return base64.b64decode(shot["data"])
 
     def save_screenshot(self, name):

@@ -1,6 +1,6 @@
 # A tag such as v0.2.0 publishes the image as ghcr.io/OWNER/REPOSITORY, and a release with the
-# manifests that name it, the packages and the tarballs.
-# The secret RELEASE_KEY is the private SSH key that signs them.
+# manifests, the chart and the packages. The latest release is also an apt repository.
+# The secret RELEASE_KEY signs them: see docs/internals/releasing.md.
 # Checked with actionlint only: this workflow has not run yet.
 name: release
 on:
@@ -28,17 +28,11 @@ jobs:
           apt-get install -y --no-install-recommends ca-certificates git
       - uses: actions/checkout@v4
       - run: deploy/packaging/install-packages build ebpf try deb rpm tarball cross push
-      - name: Build all files, and push the image
+      - run: deploy/packaging/publish
         env:
-          TOKEN: ${{ github.token }}
-          KEY: ${{ secrets.RELEASE_KEY }}
-          REGISTRY_AUTH_FILE: /tmp/auth.json
-        run: |
-          skopeo login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
-          (umask 077 && cat >/tmp/key <<<"$KEY")
-          deploy/packaging/release "$GITHUB_REF_NAME" --sign /tmp/key \
-            --push "ghcr.io/${GITHUB_REPOSITORY,,}" \
-            --url "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$GITHUB_REF_NAME"
+          REGISTRY: ghcr.io
+          GITHUB_TOKEN: ${{ github.token }}
+          RELEASE_KEY: ${{ secrets.RELEASE_KEY }}
       - uses: actions/upload-artifact@v4
         with:
           name: release

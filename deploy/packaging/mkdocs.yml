@@ -23,6 +23,7 @@ nav:
   - install/platforms.md
   - install/linux.md
   - install/other-linux.md
+  - install/build.md
   - install/automation.md
   - install/k3s.md
   - install/migrate.md

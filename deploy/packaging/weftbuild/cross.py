@@ -79,8 +79,8 @@ def output(*argv, **how):
 @functools.cache
 def own_arch():
     if not shutil.which("dpkg"):
-        raise BuildError("this is made of Debian's packages, and this machine has no dpkg: run the "
-                         "command in the container of deploy/Containerfile")
+        raise BuildError("this is made of Debian's packages, and this machine has no dpkg: build "
+                         "with deploy/Containerfile instead")
     return output("dpkg", "--print-architecture").strip()
 
 

@@ -63,6 +63,17 @@ def install_tools(*purposes):
         raise building.BuildError("the build tools are missing; the lines above say why")
 
 
+def run_builder(screen, script, *argv, tree=ROOT):
+    """Runs one of the build scripts, and returns its last line of output: the path of its
+    result."""
+    log = []
+    screen.step(f"{script} {' '.join(argv[:2])}")
+    if building.run_build_command(screen, [os.path.join(tree, script), *argv], {}, log):
+        screen.say("".join(log[-40:]))
+        raise building.BuildError(f"{script} failed; the lines above say why")
+    return log[-1].strip()
+
+
 def publish(path, directory):
     """Copies a file into `directory` atomically, even if two builds run at once. Returns the new
     path."""

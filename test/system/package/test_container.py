@@ -1,18 +1,21 @@
 # SPDX-License-Identifier: Apache-2.0
-"""podman builds deploy/Containerfile and runs deploy/try in it. No image registry is used, and
-podman has a storage of its own, in a mount namespace."""
+"""podman follows docs/install/build.md, with a base image that is made here. No registry is used,
+and podman has a storage of its own, in a mount namespace."""
 
 import json
 import os
 import shutil
 import subprocess
+import tarfile
 
 import pytest
 
-from weftbuild import caches
+from wefttest import SOURCE, lint
 from wefttest.install import fresh
+from wefttest.install.blocks import blocks_of
 
-pytestmark = [pytest.mark.root, pytest.mark.search("builds"), pytest.mark.time_limit(1800)]
+pytestmark = [pytest.mark.root, pytest.mark.search("builds"), pytest.mark.story,
+              pytest.mark.time_limit(1800)]
 
 # crun refuses hybrid control groups. The default limits need CAP_SYS_RESOURCE.
 CONFIG = """
@@ -23,30 +26,76 @@ runtime = "runc"
 cgroup_manager = "cgroupfs"
 events_logger = "none"
 """
-# $0: a directory for the storage. The rest of what podman writes ends with the namespace.
+# $0: a directory for the storage, $1: the base image. The rest of what podman writes ends with the
+# namespace. Only apt needs the network.
 SCRIPT = """
-mkdir "$0/lib" "$0/tmp"
+mkdir -p "$0/lib" "$0/tmp"
 mount --bind "$0/lib" /var/lib
 mount --bind "$0/tmp" /var/tmp
 mount -t tmpfs podman /run
 mount -t tmpfs podman /dev/shm
-{
-	podman import --quiet "$1" localhost/base
-	podman build --network=host --build-arg BASE=localhost/base \\
-		--build-arg PURPOSES="build ebpf try" -t weft-dev -f deploy/Containerfile .
-} >&2
-podman run --rm --privileged --network=none weft-dev deploy/try --once --json
+podman image exists localhost/base || podman import --quiet "$1" localhost/base >&2
+docker() {
+	case $1 in
+	build) shift; podman build --network=host --build-arg BASE=localhost/base "$@" >&2 ;;
+	*) podman "$@" ;;
+	esac
+}
 """
 
 
-def test_try_works_in_the_container(tmp_path):
+@pytest.fixture(scope="module")
+def sources(tmp_path_factory):
     if lacking := [name for name in ("podman", "runc") if not shutil.which(name)]:
         pytest.skip(f"{', '.join(lacking)} not installed: run "
                     "deploy/packaging/install-packages image podman")
-    config = tmp_path / "containers.conf"
-    config.write_text(CONFIG)
-    outcome = json.loads(subprocess.check_output(
-        ["unshare", "--mount", "sh", "-ec", SCRIPT, tmp_path, fresh.archive("trixie")],
-        cwd=caches.SOURCE, env={**os.environ, "CONTAINERS_CONF": config}, stdin=subprocess.DEVNULL))
+    made = tmp_path_factory.mktemp("container") / "weft"
+    for name in lint.all_files():
+        (made / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(f"{SOURCE}/{name}", made / name, follow_symlinks=False)
+    (made.parent / "containers.conf").write_text(CONFIG)
+    return made
+
+
+def run(sources, commands):
+    return subprocess.check_output(
+        ["unshare", "--mount", "sh", "-ec", SCRIPT + commands, sources.parent,
+         fresh.archive("bookworm")], cwd=sources, stdin=subprocess.DEVNULL, text=True,
+        env={**os.environ, "CONTAINERS_CONF": sources.parent / "containers.conf"})
+
+
+def command(words):
+    line, = (line for text in blocks_of("docs/install/build.md") for line in text.splitlines()
+             if words in line)
+    return line + "\n"
+
+
+def read_image(path):
+    """Returns the settings and the files of an archive with one layer."""
+    with tarfile.open(path) as archive:
+        manifest, = json.load(archive.extractfile("manifest.json"))
+        config = json.load(archive.extractfile(manifest["Config"]))["config"]
+        name, = manifest["Layers"]
+        with tarfile.open(fileobj=archive.extractfile(name)) as layer:
+            files = {one.name: (one.mode, one.uid, one.linkname,
+                                one.isfile() and layer.extractfile(one).read()) for one in layer}
+    return manifest["RepoTags"], config["Entrypoint"], sorted(config["Env"]), files
+
+
+def test_one_build_gives_the_packages(sources):
+    run(sources, command("--target packages"))
+    for pattern in "weft_*.deb", "weft-*.rpm", "weft-*-linux-*.tar.gz":
+        assert list((sources / "build-packages").glob(pattern)), pattern
+
+
+def test_one_build_gives_the_image_of_a_release(sources):
+    run(sources, command("-t localhost/weft") + command("docker save"))
+    released, = (sources / "build-packages").glob("weft-*-image-*.tar")
+    assert read_image(sources / "weft.tar") == read_image(released)
+
+
+def test_try_works_in_the_container(sources):
+    outcome = json.loads(run(sources, command("--target dev") + """
+        docker run --rm --privileged --network=none weft-dev deploy/try --once --json"""))
     assert outcome["pings_ok"] >= 100
     assert outcome["pings_failed"] == 0

@@ -11,7 +11,7 @@ import subprocess
 import pytest
 
 from wefttest import SOURCE
-from wefttest.install.tagged import TAG, VERSION, Repository
+from wefttest.install.tagged import TAG, VERSION, Repository, make_key
 
 pytestmark = [pytest.mark.slow, pytest.mark.cores(0.5)]
 
@@ -127,14 +127,19 @@ def test_missing_key_is_refused(repository):
     assert "/no/such/key" in refusal(repository, TAG, "--sign", "/no/such/key")
 
 
+def test_fork_without_a_key_is_told_so(repository):
+    done = subprocess.run([f"{repository.top}/deploy/packaging/publish"], text=True, check=False,
+                          capture_output=True, env={**os.environ, "RELEASE_KEY": ""})
+    assert done.returncode == 1 and "RELEASE_KEY" in done.stderr
+
+
 def test_documented_command_verifies_only_an_unchanged_release(repository, tmp_path):
     def works(line):
-        return subprocess.run(line, shell=True, cwd=repository.out, check=False).returncode == 0
+        return subprocess.run(line, shell=True, cwd=repository.out, check=False,
+                              env={**os.environ, "GNUPGHOME": tmp_path}).returncode == 0
     page = pathlib.Path(SOURCE, "docs/internals/releasing.md").read_text()
-    verify, = (line for line in page.splitlines() if line.startswith("ssh-keygen -Y"))
-    key = tmp_path / "key"
-    subprocess.run(["ssh-keygen", "-t", "ed25519", "-N", "", "-f", key], check=True)
-    release(repository, TAG, "--sign", key)
-    assert works(f"echo weft $(cat {key}.pub) >signers; {verify}")
+    verify, = (line for line in page.splitlines() if line.startswith("gpg --dearmor"))
+    release(repository, TAG, "--sign", make_key(tmp_path))
+    assert works(verify)
     assert not works(f"echo >>weft.yaml; {verify}")
     assert not works(f"sha256sum weft.yaml >SHA256SUMS; {verify}")

@@ -33,13 +33,19 @@ rpmbuild -bb sh.spec && rpm -i rpmbuild/RPMS/*/*.rpm
 
 
 @pytest.fixture(scope="module")
-def hosts():
+def site(tmp_path_factory):
+    return tmp_path_factory.mktemp("site")
+
+
+@pytest.fixture(scope="module")
+def hosts(site):
     published = rehearsal.releases()
     root = debian.root(published / f"weft-{THIS}/weft_{THIS}_amd64.deb")
     with Lan() as lan:
         lan.start_router()
         lan.lan.ip(f"addr add {OUTSIDE}/32 dev lan")
-        rehearsal.serve(lan.lan, published)
+        rehearsal.serve(lan.lan, published, site)
+        rehearsal.make_latest(site, published / f"weft-{THIS}")
         image = write_busybox(lan.disk("busybox.tar"))
         made = [DebianHost(lan, name, root) for name in SETUPS]
         steps.on_each(made, lambda host: host.set_up(
@@ -49,7 +55,7 @@ def hosts():
 
 
 def install(host, version):
-    host.type(steps.guide(INSTALL, "curl", URL=rehearsal.url(version)))
+    host.type(steps.guide(INSTALL, "curl -fsSL URL", URL=rehearsal.url(version)))
 
 
 @pytest.mark.parametrize("mirror, words", [("tampered", "checksum"), (rehearsal.WEB, "fetch")])
@@ -61,6 +67,12 @@ def test_bad_download_installs_nothing(hosts, mirror, words):
         shutil.rmtree(host.path("tampered"))
         assert done.returncode == 1 and words in done.stderr
         assert person.traces(host) == []
+
+
+def test_apt_installs_from_the_repository(hosts):
+    hosts[0].type(steps.guide(INSTALL, "curl -fsSL -o", URL=rehearsal.url(THIS)))
+    assert THIS in hosts[0].type("weftctl --version")
+    hosts[0].type("apt purge weft; rm /etc/apt/sources.list.d/weft.sources")
 
 
 def test_each_machine_gets_its_kind_of_package(hosts):
@@ -88,6 +100,26 @@ def test_rolling_change_loses_no_packet(hosts, version):
             steps.assert_containers_connect(hosts)
         one.assert_no_loss()
         other.assert_no_loss()
+
+
+@pytest.mark.parametrize("name, old, new, words", [
+    ("InRelease", b"Label: Weft", b"Label: Theft", "signature"),
+    ("Packages", b"Section: net", b"Section: web", "Hash Sum mismatch"),
+    (f"weft_{LATER}_amd64.deb", b"100644", b"100666", "Hash Sum mismatch")],
+    ids=["InRelease", "Packages", "deb"])
+def test_apt_refuses_a_changed_file(hosts, site, name, old, new, words):
+    changed = rehearsal.make_latest(site, rehearsal.releases() / f"weft-{LATER}") / name
+    changed.write_bytes(changed.read_bytes().replace(old, new))
+    done = hosts[0].type("apt update --error-on=any; apt upgrade", check=False)
+    assert done.returncode and words in done.stdout + done.stderr
+    assert THIS in hosts[0].type("weftctl --version")
+
+
+def test_apt_upgrade_brings_the_later_release(hosts, site):
+    rehearsal.make_latest(site, rehearsal.releases() / f"weft-{LATER}")
+    hosts[0].type("apt update && apt upgrade")
+    steps.wait_all_is_well(hosts)
+    assert hosts[0].run("weftctl", "version").count(LATER) == 2
 
 
 def test_reboot(hosts):

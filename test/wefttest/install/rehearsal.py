@@ -20,6 +20,7 @@ from wefttest.kube.kubernetes import OUTSIDE
 from wefttest.place import Space
 
 REGISTRY, WEB = f"{OUTSIDE}:5000", f"http://{OUTSIDE}"
+FORK = "Somebody/Weft"
 THIS = packing.version()
 LATER = re.sub(r"\d+$", lambda match: str(int(match[0]) + 1), THIS)
 VERSIONED = ("meson.build", "include/weft/version.h", "deploy/chart/Chart.yaml",
@@ -42,17 +43,34 @@ class Checkout(tagged.Repository):
 
 
 def url(version):
-    return f"{WEB}/weft-{version}"
+    return f"{WEB}/{FORK}/releases/download/v{version}"
 
 
-def serve(place, directory):
-    """`place` has the address OUTSIDE. The servers end with it."""
+def write_site(site, directory):
+    """Lays the releases out as GitHub does."""
+    downloads = pathlib.Path(site, FORK, "releases/download")
+    downloads.mkdir(parents=True)
+    for release in pathlib.Path(directory).glob("weft-*"):
+        (downloads / release.name.replace("weft-", "v")).symlink_to(release)
+
+
+def make_latest(site, release):
+    """Returns the directory of a copy, which the caller may damage."""
+    latest = pathlib.Path(site, FORK, "releases/latest/download")
+    shutil.rmtree(latest, ignore_errors=True)
+    return shutil.copytree(release, latest, copy_function=shutil.copy)
+
+
+def serve(place, directory, site=None):
+    """`place` has the address OUTSIDE. The servers end with it. `site` is a new directory for the
+    web server, if the caller wants to change what that serves."""
+    write_site(site or place.root("/run/site"), directory)
     config = {"version": 0.1, "storage": {"filesystem": {"rootdirectory": f"{directory}/registry"}},
               "http": {"addr": REGISTRY,
                        "tls": {"certificate": f"{directory}/ca.crt", "key": f"{directory}/key"}}}
     place.run("tee", "/run/registry", stdin=json.dumps(config))
     for port, argv in ((5000, ("docker-registry", "serve", "/run/registry")),
-                       (80, ("busybox", "httpd", "-f", "-h", directory))):
+                       (80, ("busybox", "httpd", "-f", "-h", site or "/run/site"))):
         server = place.popen(shutil.which(argv[0]), *argv[1:], stdout=subprocess.DEVNULL,
                              stderr=subprocess.DEVNULL)
         wait_until(lambda port=port: place.run("ss", "-Hltn", "sport", port), 60, argv[0], [server])
@@ -76,13 +94,15 @@ def build(directory, versions=(THIS, LATER), with_arm64=False):
                   "-out", f"{directory}/ca.crt")
         serve(space, directory)
         with tempfile.TemporaryDirectory() as scratch:
-            checkout = Checkout(scratch)
+            checkout = Checkout(f"{scratch}/weft")
+            env |= {"RELEASE_KEY": pathlib.Path(tagged.make_key(scratch)).read_text("ascii"),
+                    "REGISTRY": REGISTRY, "GITHUB_SERVER_URL": WEB, "GITHUB_REPOSITORY": FORK,
+                    "GITHUB_ACTOR": "somebody", "GITHUB_TOKEN": "any"}
             for version in versions:
                 checkout.set_version(version)
-                subprocess.run([*space.enter, checkout.program, f"v{version}", "--out", directory,
-                                "--push", f"{REGISTRY}/released", "--url", url(version),
-                                *["--arch=amd64"] * (not with_arm64)],
-                               env=env, check=True)
+                subprocess.run([*space.enter, f"{checkout.top}/deploy/packaging/publish", "--out",
+                                directory, *["--arch=amd64"] * (not with_arm64)],
+                               env=env | {"GITHUB_REF_NAME": f"v{version}"}, check=True)
     finally:
         space.destroy()
 

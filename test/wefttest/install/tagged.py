@@ -7,16 +7,18 @@ import glob
 import os
 import shutil
 import subprocess
+import tempfile
 
 from weftbuild import packing
 from wefttest import SOURCE
+from wefttest.install.blocks import blocks_of
 
 VERSION = packing.version()
 TAG = f"v{VERSION}"
 COPIED = (".gitignore", "meson.build", "include/weft/version.h", "deploy/packaging/release",
           "deploy/packaging/python", "deploy/packaging/weftbuild/*.py", "deploy/kubernetes/*.yaml",
           "deploy/chart/*.*", "deploy/chart/*/*", "deploy/packaging/install.sh.in",
-          "deploy/kubectl-weft")
+          "deploy/kubectl-weft", "deploy/packaging/build", "deploy/packaging/publish")
 # $FAKE_WAIT names a FIFO. The fake writes its pid there, and then waits for a signal.
 FAKE = f"""#!/usr/bin/env -S sh -c 'exec "${{0%/*}}/../python" "$0" "$@"'
 import json, os, signal, sys
@@ -42,6 +44,15 @@ else:
     open(out, "w").close()
 print(out)
 """
+
+
+def make_key(directory):
+    """Types the manual's commands, and returns the path of the secret key."""
+    commands, = (text for text in blocks_of("docs/internals/releasing.md") if "--quick-gen" in text)
+    with tempfile.TemporaryDirectory() as home:
+        subprocess.run(["sh", "-ec", f"trap 'gpgconf --kill all' EXIT\n{commands}"], check=True,
+                       cwd=directory, env={**os.environ, "GNUPGHOME": home})
+    return os.path.join(directory, "weft-release.key")
 
 
 class Repository:

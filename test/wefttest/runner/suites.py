@@ -41,7 +41,7 @@ SLOW_NEEDS = {
     "lines": [("wireguard",)],
     "lint": [("metrics",)],
     "model": [("model",)],
-    "package": [("deb cross tarball lintian podman",)],
+    "package": [("deb cross tarball lintian podman push",)],
     "page": [("page",)],
     "release": [KUBERNETES, ("cross tarball rpm push registry ccache",)],
     "route": [("wireguard",)],

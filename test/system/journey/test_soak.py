@@ -30,10 +30,8 @@ WORKER = """while :; do
     timeout 20 redis-benchmark -h db -n 200 -c 10 -k 0 set $HOSTNAME-blob $(seq -s, 2000)
     timeout 20 redis-cli -h db -r 150 -i 0.1 incr $HOSTNAME || usleep 500000
 done >/dev/null 2>&1"""
-# README promises 30 s. Twice as much keeps this from becoming a test of the machine's speed.
+# The manual promises 30 s. Twice as much keeps this from testing the machine's speed.
 NOTICED_S = 60
-# malloc keeps its high-water mark, and a log file grows until it is compacted.
-SLACK_KIB = 256
 
 
 def connected(pairs, seconds):
@@ -253,12 +251,4 @@ def test_faults_break_no_promise(soak):
 
 
 def test_nothing_has_grown(soak):
-    """Something has grown if it stays above its early peak for the whole last third."""
-    third, grown = len(soak.samples) // 3, {}
-    assert third, "the soak was too short for three samples"
-    for name in soak.samples[0]:
-        values = [sample[name] for sample in soak.samples]
-        print(name, *values)
-        if min(values[-third:]) > max(values[:third]) + SLACK_KIB * name.endswith("KiB"):
-            grown[name] = values
-    assert grown == {}
+    assert usage.find_grown(soak.samples) == {}

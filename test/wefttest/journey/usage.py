@@ -12,12 +12,15 @@ DIRECTORIES = ("/var/lib/weft", "/var/lib/weft-docker", "/run/weft", "/run/weft-
 KERNEL = {"links": "ip -o link", "addresses": "ip -o addr", "routes": "ip route show table all",
           "routing rules": "ip rule", "neighbours": "ip neigh show nud permanent",
           "FDB entries": "bridge fdb", "qdiscs": "tc qdisc", "iptables rules": "iptables -S"}
+# malloc keeps its high-water mark, and a log file grows until it is compacted.
+SLACK_KIB = 256
 
 
 def of_processes(host):
     found = {}
     for service in SERVICES:
-        group = host.unit(service, "ControlGroup")
+        if not (group := host.unit(service, "ControlGroup")):
+            continue  # weft-docker starts only when Docker calls it
         for pid in host.run("cat", f"/sys/fs/cgroup{group}/cgroup.procs").split():
             status = pathlib.Path(host.live_path(f"/proc/{pid}/status")).read_text()
             name = status.split()[1]
@@ -42,3 +45,15 @@ def of_kernel(host):
 
 def measure(host):
     return of_processes(host) | of_files(host) | of_kernel(host)
+
+
+def find_grown(samples):
+    """Something has grown if it stays above its early peak for the whole last third."""
+    third, grown = len(samples) // 3, {}
+    assert third, "the soak was too short for three samples"
+    for name in samples[0]:
+        values = [sample[name] for sample in samples]
+        print(name, *values)
+        if min(values[-third:]) > max(values[:third]) + SLACK_KIB * name.endswith("KiB"):
+            grown[name] = values
+    return grown

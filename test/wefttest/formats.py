@@ -16,7 +16,7 @@ HOME = pathlib.Path(SOURCE, "test/formats")
 COMMANDS = ("status", "status --all", "peers", "names", "pods", "pods --all", "events", "doctor",
             "test", "trace web db 80", "who db", "token", "token list", "policy", "policy show",
             "policy explain web db 80", "flows", "client list", "route list", "multicast list",
-            "config", "set", "ipam", "leader", "version", "who nobody")
+            "config", "set", "ipam", "leader", "version", "who nobody", "publish list", "page")
 
 
 def frozen():
@@ -70,6 +70,8 @@ def create_state(cluster):
     run_application(cluster)
     load_policies([n1], [policy("http", {}, [rule([pods()], [port(80)])], ns="default")])
     for command in ("promote n2", "route add 192.168.1.0/24 via n2 --network shop",
+                    "publish 443,8000-8001:9000/udp db --network shop via n1",
+                    "route add default --network blog",
                     "multicast on --network shop", "ledger save /tmp/ledger"):
         n1.weftctl(*command.split())
 

@@ -70,7 +70,8 @@ def machines(cable, image):
 
 def test_readme_has_only_commands_of_the_manual():
     """README shortens the manual, so its commands are typed where the manual has them."""
-    known = {line for page in PAGES for text in blocks_of(page) for line in text.splitlines()}
+    known = {line for page in (*PAGES, "docs/tutorials/public.md")
+             for text in blocks_of(page) for line in text.splitlines()}
     assert [line for text in blocks_of("README.md") for line in text.splitlines()
             if line not in known and line.partition(" #")[0].strip() not in known
             and not line.startswith(("#", *NOT_TYPED))] == []

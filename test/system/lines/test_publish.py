@@ -258,6 +258,21 @@ def test_exit_reaches_nothing_of_its_gateway(net):
     n3.agent.process.send_signal(signal.SIGCONT)
 
 
+def test_exit_reaches_no_port_that_its_gateway_kept(net):
+    """A server that was there before Weft's table, as after a reboot, keeps its published port."""
+    n1 = net.nodes[0]
+    with (traffic.listen(n1, False, "udp", 7001) as server,
+          traffic.udp_socket(net.visitor, net.public) as visitor):
+        n1.agent.stop()
+        n1.nft("delete table inet weft-ports")
+        n1.agent.start()
+        wait_visited(net, net.mail)
+        traffic.send_datagrams(net.shop, net.public, [7001])
+        wait_seen(net.shop, net.public, 25, net.mail, NOBODY)
+        traffic.assert_silent(server, "the exit")
+        traffic.wait_datagram(visitor, (net.public, 7001), server)
+
+
 def test_relayed_pair(net):
     n1, n2, n3, n4 = net.nodes
     near = n1.pods["near"]
@@ -354,3 +369,9 @@ def test_removal_cuts_and_leaves_nothing(net):
     wait_until(lambda: "11.0.0.0/8" not in (text := n3.run("wg", "show", "weft-wg", "allowed-ips"))
                or NotYet(text), 30, "the front node loses the internet")
     lines.wait_well(net.nodes)
+
+
+def test_front_node_behind_nat_gets_a_warning(net):
+    n1 = net.nodes[0]
+    done = n1.weftctl("publish", "443", "blog", "--network=blog", "via", "n3", check=False)
+    assert done.returncode == 0 and "n3 is behind NAT" in done.stderr

@@ -369,7 +369,8 @@ enum fault_level {
 	X(FAULT_MOVED_ON, "moved-on", IS_CAUSE, "{peer} now belongs to another cluster", \
 	  "the pods of the two cannot reach each other", \
 	  "if the cluster was recovered without {node}, stop weftd there, run 'weftd " \
-	  "--reset=force', and join again. Otherwise run 'weftctl forget {peer}'")
+	  "--reset=force', and join again. Otherwise run 'weftctl forget {peer}'", \
+	  "remove one of the two clusters")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

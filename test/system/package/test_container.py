@@ -5,6 +5,7 @@ and podman has a storage of its own, in a mount namespace."""
 import json
 import os
 import shutil
+import stat
 import subprocess
 import tarfile
 
@@ -77,7 +78,7 @@ def read_image(path):
         config = json.load(archive.extractfile(manifest["Config"]))["config"]
         name, = manifest["Layers"]
         with tarfile.open(fileobj=archive.extractfile(name)) as layer:
-            files = {one.name: (one.mode, one.uid, one.linkname,
+            files = {one.name: (stat.S_IMODE(one.mode), one.uid, one.linkname,
                                 one.isfile() and layer.extractfile(one).read()) for one in layer}
     return manifest["RepoTags"], config["Entrypoint"], sorted(config["Env"]), files
 

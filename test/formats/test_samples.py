@@ -1,8 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """This build must understand the samples of every frozen version: see
-docs/reference/compatibility.md. If one of these tests fails, change the code, not the sample.
-
-Until the first version is frozen, the build must understand samples that it has just recorded."""
+docs/reference/compatibility.md. If one of these tests fails, change the code, not the sample."""
 
 import json
 import pathlib
@@ -22,12 +20,9 @@ SETTINGS = [line.split() for line in (formats.HOME / "settings").read_text().spl
             if not line.startswith("#")]
 
 
-@pytest.fixture(scope="module", params=[path.name for path in formats.frozen()] or ["fresh"])
-def samples(request, tmp_path_factory):
-    if request.param != "fresh":
-        return formats.HOME / request.param
-    formats.record(fresh := tmp_path_factory.mktemp("samples"))
-    return fresh
+@pytest.fixture(scope="module", params=formats.frozen(), ids=lambda path: path.name)
+def samples(request):
+    return request.param
 
 
 @pytest.fixture(scope="module")
@@ -66,9 +61,8 @@ def shape(value, path=""):
     return set() if value is None else found
 
 
-def test_every_version_after_the_first_frozen_one_is_frozen():
-    versions = [path.name for path in formats.frozen()]
-    assert not versions or packing.version() in versions, "run test/formats/freeze"
+def test_this_version_is_frozen():
+    assert packing.version() in [path.name for path in formats.frozen()], "run test/formats/freeze"
 
 
 def test_wire_samples_are_understood(samples):

@@ -6,7 +6,7 @@ import shutil
 import subprocess
 import tempfile
 
-from wefttest import SOURCE, Skip, formats, step
+from wefttest import SOURCE, Skip, step
 
 OLD = "weftd-previous"  # the name of its weftd on a host
 
@@ -17,10 +17,7 @@ def git(*argv):
 
 
 def last_frozen_commit():
-    """A commit that freezes a new version is tested against the version before it. Until the
-    first version is frozen, each commit is tested against itself."""
-    if not formats.frozen():
-        return "HEAD"
+    """A commit that freezes a new version is tested against the version before it."""
     found = git("log", "-1", "--diff-filter=A", "--format=%H", "HEAD^", "--",
                 "test/formats/*/wire.txt")
     return found.decode().strip() or "HEAD"

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""podman follows docs/install/build.md, with a base image that is made here. No registry is used,
-and podman has a storage of its own, in a mount namespace."""
+"""podman and Docker follow docs/install/build.md, with a base image that is made here. No registry
+is used, and each has a storage of its own, in a mount namespace."""
 
+import glob
 import json
 import os
 import shutil
@@ -14,6 +15,8 @@ import pytest
 from wefttest import SOURCE, lint
 from wefttest.install import fresh
 from wefttest.install.blocks import blocks_of
+from wefttest.kube import conda
+from wefttest.runtimes import parts, releases
 
 pytestmark = [pytest.mark.root, pytest.mark.search("builds"), pytest.mark.story,
               pytest.mark.time_limit(1800)]
@@ -27,40 +30,59 @@ runtime = "runc"
 cgroup_manager = "cgroupfs"
 events_logger = "none"
 """
-# $0: a directory for the storage, $1: the base image. The rest of what podman writes ends with the
-# namespace. Only apt needs the network.
+# $0: a directory for the storage, $1: the base image. The rest of what the engine writes ends with
+# the namespace. Only apt needs the network.
 SCRIPT = """
 mkdir -p "$0/lib" "$0/tmp"
 mount --bind "$0/lib" /var/lib
 mount --bind "$0/tmp" /var/tmp
-mount -t tmpfs podman /run
-mount -t tmpfs podman /dev/shm
-podman image exists localhost/base || podman import --quiet "$1" localhost/base >&2
-docker() {
+mount -t tmpfs engine /run
+mount -t tmpfs engine /dev/shm
+{start}
+{engine} image inspect localhost/base >/dev/null || {engine} import "$1" localhost/base >&2
+docker() {{
 	case $1 in
-	build) shift; podman build --network=host --build-arg BASE=localhost/base "$@" >&2 ;;
-	*) podman "$@" ;;
+	build) shift; {engine} build --network=host --build-arg BASE=localhost/base "$@" >&2 ;;
+	*) {engine} "$@" ;;
 	esac
-}
+}}
+"""
+# dockerd leaves this machine's network as it is, and ends with the namespace's first process.
+DOCKERD = """
+export PATH={programs}:$PATH DOCKER_CONFIG=/run/client
+mkdir -p /run/client/cli-plugins
+ln -s {buildx} /run/client/cli-plugins/
+dockerd --bridge=none --iptables=false --ip-forward=false --log-level=error >&2 \\
+	--exec-opt=native.cgroupdriver=cgroupfs --default-ulimit=nofile=1024:1024 &
+until docker info >/dev/null 2>&1; do kill -0 $!; sleep 0.2; done
 """
 
 
-@pytest.fixture(scope="module")
-def sources(tmp_path_factory):
-    if lacking := [name for name in ("podman", "runc") if not shutil.which(name)]:
-        pytest.skip(f"{', '.join(lacking)} not installed: run "
-                    "deploy/packaging/install-packages image podman")
+def script_for(engine):
+    if engine == "docker":
+        plugins = os.path.dirname(conda.programs("docker-buildx", "0.34.1"))
+        buildx = glob.glob(f"{plugins}/**/docker-buildx", recursive=True)[0]
+        return SCRIPT.format(engine="command docker", start=DOCKERD.format(
+            programs=releases.programs("trixie"), buildx=buildx))
+    parts.installed("image podman", "podman", "runc")
+    return SCRIPT.format(engine="podman", start="")
+
+
+@pytest.fixture(scope="module", params=["podman", "docker"])
+def sources(request, tmp_path_factory):
     made = tmp_path_factory.mktemp("container") / "weft"
+    (made.parent / "script").write_text(script_for(request.param))
+    (made.parent / "containers.conf").write_text(CONFIG)
     for name in lint.all_files():
         (made / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(f"{SOURCE}/{name}", made / name, follow_symlinks=False)
-    (made.parent / "containers.conf").write_text(CONFIG)
     return made
 
 
 def run(sources, commands):
     return subprocess.check_output(
-        ["unshare", "--mount", "sh", "-ec", SCRIPT + commands, sources.parent,
+        ["unshare", "--mount-proc", "--pid", "--kill-child", "sh", "-ec",
+         (sources.parent / "script").read_text() + commands, sources.parent,
          fresh.archive("bookworm")], cwd=sources, stdin=subprocess.DEVNULL, text=True,
         env={**os.environ, "CONTAINERS_CONF": sources.parent / "containers.conf"})
 

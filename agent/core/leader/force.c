@@ -160,7 +160,7 @@ void force_run(struct leader_ctx *ctx)
 	if (ctx->node->id_state == ID_DUPLICATE)
 		fail_force(ctx, "another agent has this node's identity", "run 'weftctl status'");
 	else if (cancelled)
-		fail_force(ctx, cancelled, "nothing was restored");
+		fail_force(ctx, cancelled, "");
 	else if (ctx->force.restored && ctx->view->config.shared)
 		await_shared_store(ctx);
 	else if (ctx->force.state == FORCE_CHECKING)

@@ -8,6 +8,7 @@ is on a disk of its own, so it can be switched off and on again, and the host se
                 routes and /run end when it is switched off, as a real machine's do
 """
 
+import hashlib
 import os
 import secrets
 import shutil
@@ -100,7 +101,9 @@ class Cable(owned.Owned):
         return os.path.join(runs.files(self.id), name)
 
     def plug(self, place):
-        self.lan.ip(f"""link add {place.name} master lan type veth peer name eth0 \
+        """A network card keeps its MAC address through a reboot."""
+        mac = (b"\2" + hashlib.sha256(place.name.encode()).digest()[:5]).hex(":")
+        self.lan.ip(f"""link add {place.name} master lan type veth peer name eth0 address {mac} \
                            netns {place.holder.pid}
                         link set {place.name} up""")
 

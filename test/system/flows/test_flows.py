@@ -175,8 +175,8 @@ def test_compose_project(rig):
     connect(web, "app_back")
     job, next_job = (add_container(rig.n1, f"app-job-run-{n:012}", "app_back") for n in (1, 2))
     wait_open(Dial(proxy, web), Dial(job, web))
-    flows.wait_for(rig.n1, "app_front/proxy app_back/web tcp/80 allowed",
-                   "app_back/app-job-run app_back/web tcp/80 allowed")
+    flows.wait_for(rig.n1, "app/proxy app/web tcp/80 allowed",
+                   "app/app-job-run app/web tcp/80 allowed")
     rig.n1.weftctl("policy", "apply", "-", stdin=rig.n1.weftctl("policy", "learn", "app"))
     second = service(rig.n1, "proxy", 2)
     wait_open(Dial(second, web), Dial(next_job, web))

@@ -2,7 +2,6 @@
 """podman and Docker follow docs/install/build.md, with a base image that is made here. No registry
 is used, and each has a storage of its own, in a mount namespace."""
 
-import glob
 import json
 import os
 import shutil
@@ -51,7 +50,7 @@ docker() {{
 DOCKERD = """
 export PATH={programs}:$PATH DOCKER_CONFIG=/run/client
 mkdir -p /run/client/cli-plugins
-ln -s {buildx} /run/client/cli-plugins/
+ln -s {buildx}/docker-buildx /run/client/cli-plugins/
 dockerd --bridge=none --iptables=false --ip-forward=false --log-level=error >&2 \\
 	--exec-opt=native.cgroupdriver=cgroupfs --default-ulimit=nofile=1024:1024 &
 until docker info >/dev/null 2>&1; do kill -0 $!; sleep 0.2; done
@@ -60,10 +59,8 @@ until docker info >/dev/null 2>&1; do kill -0 $!; sleep 0.2; done
 
 def script_for(engine):
     if engine == "docker":
-        plugins = os.path.dirname(conda.programs("docker-buildx", "0.34.1"))
-        buildx = glob.glob(f"{plugins}/**/docker-buildx", recursive=True)[0]
         return SCRIPT.format(engine="command docker", start=DOCKERD.format(
-            programs=releases.programs("trixie"), buildx=buildx))
+            programs=releases.programs("trixie"), buildx=conda.programs("docker-buildx", "0.34.1")))
     parts.installed("image podman", "podman", "runc")
     return SCRIPT.format(engine="podman", start="")
 
@@ -109,6 +106,14 @@ def test_one_build_gives_the_packages(sources):
     run(sources, command("--target packages"))
     for pattern in "weft_*.deb", "weft-*.rpm", "weft-*-linux-*.tar.gz":
         assert list((sources / "build-packages").glob(pattern)), pattern
+
+
+def test_packages_can_be_copied_out_instead(sources):
+    """Docker does this without BuildKit, as if it had no plugin."""
+    shutil.rmtree(sources / "build-packages")
+    block, = (text for text in blocks_of("docs/install/build.md") if "docker cp" in text)
+    run(sources, f"export DOCKER_BUILDKIT=0\n{block}")
+    assert list((sources / "build-packages").glob("weft_*.deb"))
 
 
 def test_one_build_gives_the_image_of_a_release(sources):

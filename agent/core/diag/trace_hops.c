@@ -137,12 +137,13 @@ static void report_refusal(struct hop_builder *t, const struct packet_trace *see
 	t->refused = true;
 	add_hop(t, HOP_DROPPED, is_apart ? "refused" : "refused by network policy",
 		out_text(t->out, "%s", seen->comment));
-	conclude(t, HOP_DROPPED,
-		 is_apart ? "refused, because " DENY_LOG_APART
-			  : out_text(t->out, "refused by a policy on %s", t->node),
-		 seen->last.protocol == PROTOCOL_ICMP || seen->last.port
-			 ? flow_command(t, "policy explain", seen->last)
-			 : "weftctl policy");
+	if (is_apart)
+		conclude(t, HOP_DROPPED, "refused, because " DENY_LOG_APART, "weftctl names");
+	else
+		conclude(t, HOP_DROPPED, out_text(t->out, "refused by a policy on %s", t->node),
+			 seen->last.protocol == PROTOCOL_ICMP || seen->last.port
+				 ? flow_command(t, "policy explain", seen->last)
+				 : "weftctl policy");
 }
 
 /* Returns a firewall command that would let the dropped packet pass, or NULL if we cannot suggest
@@ -584,16 +585,29 @@ static void report_silence(struct hop_builder *t)
 		 "weftctl doctor");
 }
 
+static const char *describe_refusal(struct hop_builder *t, const Weft__Local__Explanation *all)
+{
+	const char *pod = *all->from->name ? all->from->name : all->from->address;
+	const Weft__Local__Ruling *side = all->ingress->verdict == VERDICT_REFUSED ? all->ingress
+										   : all->egress;
+
+	if (side->n_policies == 0)
+		return out_text(t->out, "arrives, but %s would be refused: %s", pod, side->text);
+	return out_text(t->out, "arrives, but the policy %s refuses %s", side->policies[0], pod);
+}
+
 /* Adds a note that the node sent the packet on the pod's behalf. If policies refuse the pod but not
  * the node, or the reverse, the result says nothing about the pod and the verdict becomes
  * unknown. */
 static void report_stand_in(struct hop_builder *t)
 {
 	struct flow flow = t->facts->flow;
+	const Weft__Local__Explanation *all;
 	bool refused;
 
 	flow.from = t->facts->pod;
-	refused = explain_flow(t->ctx, &flow)->verdict == VERDICT_REFUSED;
+	all = explain_flow(t->ctx, &flow);
+	refused = all->verdict == VERDICT_REFUSED;
 	add_note(t,
 		 out_text(t->out,
 			  "%s sent in place of the pod. This skips the pod's link and the node's "
@@ -605,8 +619,7 @@ static void report_stand_in(struct hop_builder *t)
 		return;
 	t->report->summary = "";
 	conclude(t, HOP_UNKNOWN,
-		 refused ? "arrives, but policies refuse the pod"
-			 : "policies refuse the node, but not the pod",
+		 refused ? describe_refusal(t, all) : "policies refuse the node, but not the pod",
 		 flow_command(t, "policy explain", flow));
 }
 

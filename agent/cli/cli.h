@@ -175,6 +175,11 @@ _Noreturn void cli_exit(const struct call *call, enum exit_status status);
 	(failure_report(call, (status) == EXIT_USAGE ? "usage" : "failed", __VA_ARGS__), \
 	 cli_exit(call, status))
 
+/* Kubernetes puts the API server's Service address and port into these two environment variables in
+ * every container. */
+#define SERVICE_HOST "KUBERNETES_SERVICE_HOST"
+#define SERVICE_PORT "KUBERNETES_SERVICE_PORT"
+
 /* Returns what the node's user calls a pod: "container" on a Docker host. */
 static inline const char *cli_pod_word(const Weft__Local__Status *status)
 {

@@ -284,7 +284,8 @@ static void print_address(const Weft__Local__Status *status, const char *ip, boo
 	if (since && gmtime_r(&since, &parts))
 		(void)strftime(date, sizeof(date), "%Y-%m-%d %H:%M UTC, ", &parts);
 	if (*address->pod && !pod)
-		show_sentence("%s is the pod %s on %s", ip, address->pod, address->owner);
+		show_sentence("%s is the %s %s on %s", ip, cli_pod_word(status), address->pod,
+			      address->owner);
 	else
 		show_sentence("%s is %s", ip,
 			      address->state < ARRAY_SIZE(states) ? states[address->state]

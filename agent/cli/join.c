@@ -301,7 +301,7 @@ static enum exit_status repeat_join(struct call call, struct enrolment *e,
 	return finish_join(call, e);
 }
 
-/* A reset refuses to take the only ledger from other nodes, even if they have long moved on. */
+/* On a leader, a plain 'weftd --reset' would be refused, so we advise the forced one. */
 static _Noreturn void refuse_second_cluster(struct call call, const struct enrolment *e)
 {
 	const Weft__Local__Status *status;

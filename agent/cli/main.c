@@ -511,7 +511,20 @@ static void list_verb(struct arena *arena, FILE *to, const struct verb *verb)
 /* With the lines around it, this list must fit a terminal of 24 lines. */
 static void list_first_verbs(struct arena *arena, FILE *to)
 {
-	static const struct listed_verb first[] = {
+	enum { N_FIRST = 10 };
+	static const struct listed_verb for_kubernetes[N_FIRST] = {
+		{ &verb_status, "Look and repair" },
+		{ &verb_pods },
+		{ &verb_page },
+		{ &verb_test },
+		{ &verb_trace },
+		{ &verb_doctor },
+		{ &verb_flows, "Decide who may connect" },
+		{ &verb_policy_explain },
+		{ &verb_publish },
+		{ &verb_client_add },
+	};
+	static const struct listed_verb for_machines[N_FIRST] = {
 		{ &verb_init, "Connect machines" },
 		{ &verb_join },
 		{ &verb_token },
@@ -523,8 +536,9 @@ static void list_first_verbs(struct arena *arena, FILE *to)
 		{ &verb_trace },
 		{ &verb_doctor },
 	};
+	const struct listed_verb *first = getenv(SERVICE_HOST) ? for_kubernetes : for_machines;
 
-	for (size_t i = 0; i < ARRAY_SIZE(first); i++) {
+	for (size_t i = 0; i < N_FIRST; i++) {
 		if (first[i].heading)
 			fprintf(to, "\n%s\n", first[i].heading);
 		list_verb(arena, to, first[i].verb);

@@ -72,9 +72,11 @@ static enum exit_status run_names(const struct call *call)
 		json_end(call, json);
 	else if (n > 0)
 		print_table_end(&table);
+	else if (call->arg)
+		show_sentence("no container is on a network called '%s'; 'weftctl names' lists all",
+			      call->arg);
 	else
-		show_sentence("no container runs on %s; try 'docker run --network %s ...'",
-			      call->arg ? "that network" : "Weft", call->arg ?: "weft");
+		show_sentence("no container runs on Weft; try 'docker run --network weft ...'");
 	if (!json)
 		print_hidden_names(call, status);
 	return EXIT_OK;

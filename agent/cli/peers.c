@@ -47,7 +47,9 @@ static void add_path(struct table *table, const Weft__Local__Peer *peer)
 					     peer->path == QUERY_PATH_REACHABLE,
 					     peer->path_since_ms),
 				    peer->native ? ", native" : "");
-	if (*peer->relay)
+	if (*peer->relay && peer->path == QUERY_PATH_REACHABLE)
+		text = arena_printf(table->arena, "via %s", peer->relay);
+	else if (*peer->relay)
 		text = arena_printf(table->arena, "%s, via %s", text, peer->relay);
 	print_table_cell(table, "PATH", "%s", text)->colour =
 		colour_of(query_path_is_faulty(peer->path), peer->path == QUERY_PATH_SILENT);

@@ -186,7 +186,7 @@ const struct verb verb_pods = {
 	.name = "pods",
 	.summary = "list the pods or containers on this node, or on all",
 	.options = { "all" },
-	.help = "POD is the pod's name in Kubernetes, or otherwise its container id. FOR is how\n"
+	.help = "POD or CONTAINER is its name, or its container id if it has none. FOR is how\n"
 		"long the pod has been in its current state. HOST VETH is the interface on the\n"
 		"node that leads to the pod; use it with tcpdump. For the full ids and all host\n"
 		"ports, use -o json.\n\n"

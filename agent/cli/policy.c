@@ -215,7 +215,9 @@ static const char *policy_end_name(const Weft__Local__FlowEnd *end)
 static void print_end(const char *label, const Weft__Local__FlowEnd *end)
 {
 	if (end->type == END_POD) {
-		print_paragraph(label, "pod %s on %s", end->address, end->node);
+		print_paragraph(label, "%s %s on %s",
+				strstr(end->labels, LABEL_MEMBER) ? "container" : "pod",
+				end->address, end->node);
 		if (end->labels_known)
 			print_paragraph("", "namespace %s, %s%s", end->ns,
 					*end->labels ? "labels " : "no labels", end->labels);
@@ -491,7 +493,7 @@ const struct verb verb_trace = {
 		"firewall rules that they and their replies pass through on both nodes. This\n"
 		"includes the rules of other programs, except those of iptables-legacy. If a\n"
 		"firewall drops traffic that Weft needs, the trace prints a command to fix it.\n\n"
-		"If you run it as root on FROM's node, the packets are sent from inside the pod.\n"
+		"If you run it as root on FROM's node, the packets are sent from inside FROM.\n"
 		"Otherwise FROM's node sends them from its own address.\n\n"
 		"  FROM, TO  A pod (as namespace/name), a container's name or id, a network\n"
 		"            namespace attached with 'weftctl attach', a node name or an address.\n"

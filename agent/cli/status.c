@@ -446,6 +446,12 @@ static void print_obstacles(struct arena *arena, const Weft__Local__Status *stat
 	print_targets(arena, status);
 }
 
+/* "containers" is too long for a label, so it follows the number. */
+static const char *unit_of_pods(const Weft__Local__Status *status)
+{
+	return !status->names ? "" : status->pods_up == 1 ? " container" : " containers";
+}
+
 /* Prints this node's address, its pods and the leader, for the status without -v. Keep this short:
  * the whole status, including the verdict, encryption and policies, should fit in 8 lines of 80
  * columns. */
@@ -456,9 +462,9 @@ static void print_brief(const Weft__Local__Status *status)
 	print_paragraph("this node", "%s%s%s", print_format_node(TEXT_BUF(NODE), status->name),
 			*status->underlay ? " at " : "", status->underlay);
 	if (*status->range)
-		print_paragraph(status->names ? "containers" : "pods", "%u here, in %s%s%s",
-				status->pods_up, range, *range && *status->range6 ? " and " : "",
-				status->range6);
+		print_paragraph(status->names ? "running" : "pods", "%u%s here, in %s%s%s",
+				status->pods_up, unit_of_pods(status), range,
+				*range && *status->range6 ? " and " : "", status->range6);
 	if (*status->leader)
 		print_paragraph("leader", "%.67s",
 				status->is_leader ? "this node" : status->leader);
@@ -533,7 +539,8 @@ static void print_cluster(const Weft__Local__Status *status)
 	print_leader(status);
 	print_paragraph("nodes", "%u, connected to %u of them", status->members,
 			status->connections_up);
-	print_paragraph(status->names ? "containers" : "pods", "%u", status->pods_up);
+	print_paragraph(status->names ? "running" : "pods", "%u%s", status->pods_up,
+			unit_of_pods(status));
 	snprintf(blocks, sizeof(blocks), "; %u of %u blocks are free", status->blocks_free,
 		 status->blocks_total);
 	print_paragraph("addresses", "%u free, %u quarantined, in %u %s of this node%s",
@@ -751,7 +758,7 @@ const struct verb verb_status = {
 		"says what is broken, on which node and since when. The lines below it are\n"
 		"labelled:\n\n"
 		"  why       the evidence for the fault\n"
-		"  so        the effect on your pods\n"
+		"  so        the effect on your applications\n"
 		"  next      what to do about it\n"
 		"  check     commands that show more detail\n"
 		"  also      another fault\n"
@@ -767,8 +774,8 @@ const struct verb verb_status = {
 		"  --wait SECONDS  Wait until the agent is running, the paths are measured and\n"
 		"                  all is well. If the time runs out, show the current status.\n"
 		"  --watch         Keep running, even across a restart of the agent, and print\n"
-		"                  the status again whenever the faults or the number of pods\n"
-		"                  change. With --all, print it every 10 seconds.\n"
+		"                  the status again whenever the faults change, or what runs\n"
+		"                  here. With --all, print it every 10 seconds.\n"
 		"  -v              Also show details of the agent, its keys, the address ledger,\n"
 		"                  the fast path and the counters.\n",
 	.options = { "all", "wait", "watch", "verbose" },

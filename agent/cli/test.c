@@ -430,10 +430,6 @@ static void temp_pod_leave(struct temp_pod *temp)
  * pod that weftctl runs in, or else a temporary one. The agent chooses the targets, because it
  * knows the other nodes' pods and which of them the policies let us reach. */
 
-/* Kubernetes puts the API server's Service address and port into these two environment variables in
- * every container. */
-#define SERVICE_HOST  "KUBERNETES_SERVICE_HOST"
-#define SERVICE_PORT  "KUBERNETES_SERVICE_PORT"
 #define SERVICE_NAME  "kubernetes.default.svc"
 
 #define AWAIT_KUBECTL "WEFT_AWAIT_KUBECTL"

@@ -32,7 +32,7 @@ export function showWorkloads({ more, workloads }) {
   const applications = d3.rollups(workloads, some => some, ({ application }) => application)
     .sort(([a], [b]) => a.localeCompare(b, "en", { numeric: true })).map(([, some]) => some);
   setText("#workloads-of", more ? `the first ${workloads.length} workloads`
-    : workloads.length ? count(workloads.length, "workload") : "nothing runs on Weft yet");
+    : workloads.length ? countPods(d3.sum(workloads, ({ n }) => n)) : "nothing runs on Weft yet");
   d3.select("#workloads").classed("crowded", workloads.length > CROWDED).selectAll("li.card")
     .data(applications)
     .join(enter => enter.append("li").attr("class", "card")

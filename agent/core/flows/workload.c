@@ -73,7 +73,8 @@ static const char *name_of_container(const char *title, const struct labels *lab
 }
 
 /* Compose names a project's networks PROJECT_NETWORK and, unless the file says otherwise, its
- * containers PROJECT-SERVICE-NUMBER. Returns NULL if the names show no project. */
+ * containers PROJECT-SERVICE-NUMBER. Either part of a network's name may contain a '_' too, so we
+ * cut where the two names part, or else at the last '_'. Returns NULL if there is none. */
 static const char *project_of(const char *title, const char *network, struct arena *arena)
 {
 	const char *end = strrchr(network, '_');

@@ -324,12 +324,12 @@ static void fill_kernel(struct status_ctx *ctx, Weft__Local__Status *report)
 	kernel->transit_packets = last_pass->dropped[DROP_TRANSIT];
 }
 
-/* A container is a pod on each of its networks, and counts once. */
+/* A container is a pod on each of its networks, and counts once. A laptop does not count. */
 static bool is_counted(const struct status_ctx *ctx, const struct pod *pod)
 {
 	const struct held_identity *identity = acl_identity_at(ctx->policy->policies, pod->ip);
 
-	return pod->state == POD_UP && pod->has_veth &&
+	return pod->state == POD_UP && pod->has_veth && !pod_is_client(pod) &&
 	       !(identity && identity_label(identity, LABEL_ADDRESS));
 }
 

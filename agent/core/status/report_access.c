@@ -118,7 +118,7 @@ static void list_node_routes(struct status_ctx *ctx, Weft__Local__Status *report
 static const char *absence_text(size_t n_dead, size_t n_left)
 {
 	if (n_left == 0)
-		return n_dead == 1 ? "is down" : "are down";
+		return n_dead == 1 ? "is down or cut off" : "are down or cut off";
 	if (n_left < n_dead)
 		return "are down or have left the cluster";
 	return n_left == 1 ? "has left the cluster" : "have left the cluster";

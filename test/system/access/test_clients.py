@@ -86,6 +86,10 @@ def test_lan_of_the_clients_node_stays_closed(cluster, rig):
     rig.n2.ip("link del eth2")
 
 
+def test_laptop_does_not_count_as_a_container(rig):
+    assert rig.n2.agent.status()["pods_up"] == 1
+
+
 def test_handshake_is_shown(cluster, rig):
     metrics.wait_samples(cluster, rig.n2, {"weft_client_last_handshake_seconds{client=laptop}":
                                            lambda at: abs(time.time() - at) < 200})

@@ -76,6 +76,12 @@ def test_first_help_fits_one_screen(weftctl, screen):
     screen(weftctl("--help"))
 
 
+def test_first_help_in_kubernetes(weftctl, screen, monkeypatch):
+    monkeypatch.setitem(weftctl.env, "KUBERNETES_SERVICE_HOST", "10.96.0.1")
+    assert len(weftctl("--help").splitlines()) < 24
+    screen(weftctl("--help"))
+
+
 def test_help_describes_each_option_once(helps):
     for name, text in helps.items():
         usage, body = text.split("\n\n", 1)

@@ -101,7 +101,7 @@ def test_screen_fits_80_columns(cluster, words):
 
 def test_help_of_each_verb_fits_80_columns(cluster):
     node = cluster.nodes[0]
-    verbs = re.findall(r"(?m)^  ([a-z-]+(?: [a-z]+)?) ", node.weftctl("help").split("Options")[0])
+    verbs = re.findall(r"(?m)^  ([a-z-]+(?: [a-z]+)?) ", node.weftctl("help", "--all").split("Options")[0])
     assert "status" in verbs
     for verb in verbs:
         assert long_lines(node.weftctl("help", *verb.split())) == []
@@ -150,7 +150,7 @@ def test_watching_goes_on_across_a_restart(cluster):
     node = cluster.nodes[1]
     with (watching(node, "status", "--watch") as status,
           watching(node, "events", "-f", "-o", "json") as events):
-        read_until(status, "1 here")
+        read_until(status, "1 container here")
         oldest = json.loads(events.readline())["text"]
         for count in (1, 2):
             node.weftctl("reload")
@@ -163,7 +163,7 @@ def test_watching_goes_on_across_a_restart(cluster):
         node.weftctl("reload")
         read_until(events, CONF)
         node.add_pod("late")
-        read_until(status, "2 here")
+        read_until(status, "2 containers here")
 
 
 def test_config_names_the_source_of_each_value(cluster):

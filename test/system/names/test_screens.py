@@ -35,7 +35,7 @@ def test_container_has_one_row(cluster, screen):
 
 
 def test_containers_are_counted(cluster):
-    assert "containers 2 here" in masked(cluster.nodes[0].weftctl("status"))
+    assert "2 containers here" in masked(cluster.nodes[0].weftctl("status"))
 
 
 def test_trace_names_the_missing_network(cluster, screen):

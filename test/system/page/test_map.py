@@ -47,7 +47,7 @@ def test_map_is_readable_and_explains_a_refusal(size):
         browser.screen()
         browser.open(port_forward.open_to(cluster.nodes[0]))
         browser.wait_text("#flows-of", f"{size} workloads")
-        browser.wait_text("#workloads-of", f"{size} workloads")
+        browser.wait_text("#workloads-of", f"{size} containers")
         assert browser.value("document.querySelector('header').nextElementSibling.id"
                              ) == "applications"
         browser.save_screenshot(f"map-{size}")

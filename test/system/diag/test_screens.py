@@ -101,7 +101,8 @@ def test_screen_fits_80_columns(cluster, words):
 
 def test_help_of_each_verb_fits_80_columns(cluster):
     node = cluster.nodes[0]
-    verbs = re.findall(r"(?m)^  ([a-z-]+(?: [a-z]+)?) ", node.weftctl("help", "--all").split("Options")[0])
+    listed = node.weftctl("help", "--all").split("Options")[0]
+    verbs = re.findall(r"(?m)^  ([a-z-]+(?: [a-z]+)?) ", listed)
     assert "status" in verbs
     for verb in verbs:
         assert long_lines(node.weftctl("help", *verb.split())) == []

@@ -47,9 +47,9 @@ class Browser:
                 os.dup2(fd, place)
         self.process = subprocess.Popen(
             [*ENCLOSED, "chromium", *FLAGS, f"--user-data-dir={self.home.name}", "about:blank"],
-            env={"PATH": os.defpath, "HOME": self.home.name}, close_fds=False,
-            preexec_fn=as_3_and_4, start_new_session=True, stdin=subprocess.DEVNULL,
-            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            env={"PATH": os.defpath, "HOME": self.home.name, "TMPDIR": self.home.name},
+            close_fds=False, preexec_fn=as_3_and_4, start_new_session=True,
+            stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         os.close(reads)
         os.close(writes)
         target = self.call("Target.createTarget", url="about:blank")["targetId"]

@@ -222,7 +222,7 @@ struct bytes local_answer_encode(const struct local_request *request, const stru
 	case ANSWER_WITH_CHECK:
 	case ANSWER_WITH_METRICS:
 	case ANSWER_WITH_OVERVIEW:
-		assert(!"the daemon consumes these answers");
+		assert(false && "the daemon consumes these answers");
 	}
 	return frame_answer(&to, arena);
 }

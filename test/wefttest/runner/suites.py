@@ -54,7 +54,7 @@ SEARCHES = {
     "bench": [("vm page compose wireguard",), KUBERNETES, ("podman", "test/tools/build-runtimes"),
               ("kube", "test/tools/build-kube --tailscale")],
     "conformance": [("kube", "test/tools/build-kube --suites")],
-    "builds": [("deb cross tarball vm",)],
+    "builds": [("deb cross tarball vm",), ("podman", "test/tools/build-runtimes")],
     "variants": [("vm deb cross",), ("kube", "test/tools/build-kube --neighbours --tailscale",
                                      "test/tools/build-runtimes --only multus")],
     "vagrant": [("vm vagrant",)],

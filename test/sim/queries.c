@@ -40,7 +40,7 @@ static void note_report(const struct answer *answer, void *context)
 			    !strcmp(report->nodes[node->path_peer[p]]->name, seen->peer))
 				seen->path = (struct query_path){
 					.size = (uint16_t)node->path_size[p],
-					.state = node->path_state[p],
+					.state = (enum query_path_state)node->path_state[p],
 					.unsettled = node->path_unsettled[p],
 				};
 		}

@@ -17,8 +17,10 @@ static struct answer send_request(struct harness *h, enum request_type type, con
 				  const char *name, uint64_t holder)
 {
 	static uint32_t client = 7000;
+
+	client++;
 	struct request request = { .type = type,
-				   .client = ++client,
+				   .client = client,
 				   .pod = {
 					   .ifname = "eth0", .number = client, .holder = holder } };
 

@@ -82,8 +82,9 @@ class Site:
 
     @property
     def outer(self):
-        """The IPv4 address that the site has on its line."""
-        return self.own(2 + self.moves)
+        """The IPv4 address that the site has on its line. It is one of the site's own, however
+        often it has changed."""
+        return self.own(2 + self.moves % 13)
 
     @property
     def public(self):

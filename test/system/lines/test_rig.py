@@ -101,6 +101,12 @@ def test_addresses_change_and_a_name_follows(at, bind, name):
     assert mapped.run("getent", "hosts", "home.example").split()[0] == node.site.public
 
 
+def test_address_changes_as_often_as_a_soak_needs(at):
+    for _ in range(16):
+        at["cone"].site.change_address()
+    traffic.assert_verdicts([traffic.Dial(at["cone"], at["cloud"])])
+
+
 def test_machine_returns_and_a_cut_heals(at):
     net, dsl, cloud = at["net"], at["dsl"], at["cloud"]
     net.power_off(cloud)

@@ -255,6 +255,18 @@ static void tell_no_public_node(struct world *world)
 	datagrams_expect_no_fault(world, 0);
 }
 
+/* A booted host has only its default route, by which a dial in the tunnel would leave. */
+static void tell_boots(struct world *world)
+{
+	BEGIN(world, { 0 }, { 0 });
+	for (uint32_t boot = 0; boot < 8; boot++) {
+		host_off(world, 2 + boot % 2);
+		host_on(world, 2 + boot % 2);
+		pass(world, 30000);
+		await_pair(world, 2, 3, 0);
+	}
+}
+
 const struct story home_stories[] = {
 	{ "lines", "which kinds of homes are direct", 8, tell_kinds },
 	{ "lines-nights", "homes get new addresses, and are direct again", 5, tell_nights },
@@ -263,6 +275,7 @@ const struct story home_stories[] = {
 	{ "lines-fragments", "common lines fragment nothing, and a small one is no fault", 5,
 	  tell_fragments },
 	{ "lines-no-public-node", "homes with a direct path go on", 3, tell_no_public_node },
+	{ "lines-boots", "a home that boots dials no overlay address too early", 3, tell_boots },
 	{ "rest", "an idle home is quiet, until a pod or a person wakes it", 3, tell_quiet },
 	{ "rest-first-connection", "the direct path has died meanwhile", 3, tell_first_connection },
 	{ "rest-unasked", "a cut is named within a minute", 3, tell_unasked },

@@ -206,6 +206,13 @@ static void check_route_lookup(struct world *world, const struct node *from, con
 				wireguard_way(world, from, to)->transport);
 }
 
+void wireguard_dials(struct world *world, const struct node *node)
+{
+	if (world->wireguard && !wireguard_host(world, node)->up)
+		world_violation(world, "E1", "n%u dials an overlay address without WireGuard",
+				node->index + 1);
+}
+
 void wireguard_pass(struct world *world, const struct node *node, struct kernel_report *report)
 {
 	const struct forward *want = &node->kernel.want;

@@ -10,6 +10,8 @@
  *   E1  a pair that must be encrypted gets no new readable route, and is not unsealed
  *   E2  while `lossless` is set, pods' packets pass between all nodes
  *   E3  while `all_sealed` is set, no node sends or accepts readable packets
+ *
+ * E1 is also broken if an agent dials an overlay address while its host has no device.
  */
 #include "core/api/action.h"
 #include "core/api/event.h"
@@ -55,6 +57,7 @@ struct wg_way *wireguard_way(const struct world *world, const struct node *from,
 void wireguard_agent_starts(struct world *world, const struct node *node, struct config *settings,
 			    struct start *start);
 void wireguard_pass(struct world *world, const struct node *node, struct kernel_report *report);
+void wireguard_dials(struct world *world, const struct node *node); /* an overlay address */
 void wireguard_host_died(struct world *world, const struct node *node);
 /* The transport on which this packet arrives; TRANSPORT_NONE: it is lost. */
 enum transport wireguard_carries(const struct world *world, const struct node *from,

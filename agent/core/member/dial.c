@@ -334,10 +334,13 @@ bool member_is_offered_cluster(const struct member_ctx *ctx)
 
 /* Nodes behind NAT cannot dial each other, and exchange their news through a public node. While we
  * have none, we dial them through the tunnel, whose direct paths outlast that node. At other times
- * such connections would only add their heartbeats to every home's traffic. */
+ * such connections would only add their heartbeats to every home's traffic.
+ *
+ * We wait for the WireGuard device. A host that has just booted has no routes for the range yet,
+ * and would send the dial to its internet provider. */
 static bool dials_in_tunnel(const struct member_ctx *ctx)
 {
-	if (!node_is_behind_nat(ctx->node))
+	if (!node_is_behind_nat(ctx->node) || !ctx->node->kernel.wg_up)
 		return false;
 	FOR_EACH_CONN (conn, &ctx->conns) {
 		const struct member *member = members_by_uid(&ctx->members, &conn->uid);

@@ -49,7 +49,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	must(join_write_offer(&member, &offer, &w));
 	buf[size % sizeof(buf)] ^= size & 1;
 	if (join_read_offer(&joiner, writer_bytes(&w), &back))
-		must(!(size & 1) && back.code <= JOIN_NOT_READY &&
+		must(!(size & 1) && back.code <= JOIN_HAS_LEFT &&
 		     join_managers_decode(&back.managers).n <= MANAGERS_MAX &&
 		     strlen(back.secret) < sizeof(back.secret) &&
 		     strlen(back.settings) < sizeof(back.settings));

@@ -8,6 +8,7 @@
 #include "base/vec.h"
 #include "base/xalloc.h"
 #include "checker.h"
+#include "core/private.h"
 #include "node.h"
 #include "tenants.h"
 
@@ -192,6 +193,8 @@ void api_agent_started(struct world *world, const struct node *node)
 		tell_later(world, node, way_ms(world), true);
 }
 
+#define NODE_UID "uid-%u"
+
 static struct k8s_result find_node(const struct world *world, const Weft__Local__Question *question)
 {
 	struct bytes jwt = { question->jwt.data, question->jwt.len };
@@ -204,9 +207,22 @@ static struct k8s_result find_node(const struct world *world, const Weft__Local_
 			continue;
 		finding.result = FINDING_YES;
 		/* The leader applies its limits per Node UID. Without one, all nodes share them. */
-		snprintf(finding.ref, sizeof(finding.ref), "uid-%u", i + 1);
+		snprintf(finding.ref, sizeof(finding.ref), NODE_UID, i + 1);
 	}
 	return finding;
+}
+
+bool api_admits_new_key(const struct world *world, const struct node *node)
+{
+	const struct chosen_value *value = &checker_chosen(world->checker)->value;
+	char ref[sizeof(NODE_UID) + 10];
+	size_t n = 1; /* the present key, which may be about to join */
+
+	snprintf(ref, sizeof(ref), NODE_UID, node->index + 1);
+	for (const struct peer_row *row = value->peers; row < value->peers + value->n_peers; row++)
+		n += row->status == PEER_ATTACHED && !uid_eq(&row->uid, &node->uid) &&
+		     strcmp(row->node_ref, ref) == 0;
+	return n < JWT_REVIEW_IDENTITIES_MAX;
 }
 
 void api_answered(struct world *world, const struct node *node,

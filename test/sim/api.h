@@ -69,3 +69,7 @@ void api_backup(struct world *world);
 /* Ledger and Lease go back. Without a backup both are deleted. */
 void api_restore(struct world *world);
 void api_delete_ledger(struct world *world);
+
+/* False if the node has been reinstalled so often that the leader would rightly refuse it, until
+ * its old keys are reclaimed (protocol.md 3.3). Always true outside Kubernetes. */
+bool api_admits_new_key(const struct world *world, const struct node *node);

@@ -140,7 +140,7 @@ void api_replaces_node(struct world *world, struct node *node, const struct step
 	uint32_t *n = &world->api->nodes[node->index].n_replaced;
 
 	(void)step;
-	if (!world->climate.shared || !node->host_up || *n == 3)
+	if (!world->climate.shared || !node->host_up || *n == 3 || !api_admits_new_key(world, node))
 		return;
 	node_crash(world, node, false);
 	node_install_anew(world, node);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fates.h"
 
+#include "api.h"
 #include "checker.h"
 #include "core/private.h"
 #include "leader_faults.h"
@@ -46,6 +47,8 @@ void fate_rename(struct world *world, struct node *node, const struct step *step
 void fate_lose_disk(struct world *world, struct node *node, const struct step *step)
 {
 	(void)step;
+	if (!api_admits_new_key(world, node))
+		return;
 	node_crash(world, node, false);
 	if (has_kept_ledger(node))
 		price_may_fork(world);

@@ -47,6 +47,7 @@ class Chaos:
         self.cut_off = []    # nodes
         self.reachable = []  # pods
         self.spare = None    # the machine that gets copies of disks
+        self.founder = None  # the name of n1's first identity, once that is replaced
 
     def boot(self, node):
         self.cluster.power_on(node)
@@ -69,10 +70,13 @@ class Chaos:
 
     def demote_replaced_nodes(self):
         """The identity on a lost disk stays a manager, and a cluster can have only seven. An
-        operator would run `forget`, but that would revoke the token that all our nodes use."""
+        operator would run `forget`, but that would revoke the token that all our nodes use. So
+        would demoting the first identity of n1, which made that token."""
         leader = self.leader()
         for peer in leader.agent.status("peers")["peers"]:
-            if peer["manager"] and ".old-" in peer["name"]:
+            if not self.founder and peer["name"].startswith("n1.old-"):
+                self.founder = peer["name"]
+            if peer["manager"] and ".old-" in peer["name"] and peer["name"] != self.founder:
                 leader.weftctl("demote", peer["name"])
 
     # ---- faults
@@ -184,18 +188,30 @@ class Chaos:
         self.settle()
 
 
-@pytest.mark.parametrize("cuts_s", [
-    pytest.param([0, 0], id="short"),
-    pytest.param([0] * 10 + [900] + [30] * 9, id="long",
-                 marks=[pytest.mark.slow, pytest.mark.time_limit(1500)])])
-def test_random_faults(cuts_s):
+@pytest.fixture
+def chaos():
     with Cluster(4, start=False, managers=True) as cluster:
         for node in cluster.nodes:
             speed_up(node)
         cluster.start_agents(FLAGS)
         cluster.nodes[0].weftctl("set", "max-blocks", "8")
         cluster.attach_pods(1)
-        chaos = Chaos(cluster)
+        made = Chaos(cluster)
+        made.settle()
+        yield made
+
+
+@pytest.mark.slow
+def test_founder_is_replaced_and_then_another_node(chaos):
+    for node in chaos.nodes[0], chaos.nodes[2]:
+        chaos.strike(chaos.lost_disk, node)
         chaos.settle()
-        for cut_s in cuts_s:
-            chaos.play_round(cut_s)
+
+
+@pytest.mark.parametrize("cuts_s", [
+    pytest.param([0, 0], id="short"),
+    pytest.param([0] * 10 + [900] + [30] * 9, id="long",
+                 marks=[pytest.mark.slow, pytest.mark.time_limit(1500)])])
+def test_random_faults(chaos, cuts_s):
+    for cut_s in cuts_s:
+        chaos.play_round(cut_s)

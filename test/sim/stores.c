@@ -10,6 +10,7 @@
 #include "network.h"
 #include "random.h"
 #include "script.h"
+#include "traffic.h"
 
 enum { NEXT_LEADER_MS = 30000, POLL_MS = 100 };
 
@@ -244,6 +245,33 @@ static void tell_two_leaders(struct world *world)
 	net_mend_all(world);
 	pass(world, NEXT_LEADER_MS);
 	expect_agreement(world);
+}
+
+/* The commands fall at different times between two renewals of the Lease. */
+static void tell_command_takes_lease(struct world *world)
+{
+	begin_with(world, 3);
+	for (uint32_t turn = 1; turn <= 6; turn++) {
+		struct command set = { .op = COMMAND_SET, .set = { SETTING_MAX_BLOCKS, 8 + turn } };
+		struct request request = { .type = REQUEST_COMMAND,
+					   .client = TRAFFIC_CLIENT,
+					   .command = &set };
+		uint64_t term = stored(world)->config.term;
+
+		node_feed(world, nth(world, 1 + turn % 3),
+			  &(struct event){ .type = EVENT_REQUEST, .request = &request });
+		for (int64_t ms = 0; ms < 10000 && stored(world)->config.term == term;
+		     ms += POLL_MS)
+			pass(world, POLL_MS);
+		pass(world, 1000);
+		for (uint32_t n = 1; n <= 3; n++)
+			expect_that(world,
+				    core_inspect_view(nth(world, n)->core)->config.term > term,
+				    "a node does not follow the new leader");
+		pass(world, 20000 + 700 * turn);
+		expect_that(world, stored(world)->config.term == term + 1,
+			    "the leaders take turns");
+	}
 }
 
 static void tell_one_by_one(struct world *world)
@@ -586,6 +614,7 @@ const struct story stores[] = {
 	{ "shared-leader-cut-off", "it reaches only the API server", 4, tell_leader_cut_off },
 	{ "shared-disk-fails", "the leader's disk is full, then hangs", 4, tell_disk_fails },
 	{ "shared-two-leaders", "each serves one half of a partition", 4, tell_two_leaders },
+	{ "shared-command", "the old leader follows within a second", 3, tell_command_takes_lease },
 	{ "shared-one-by-one", "all nodes are replaced, the creator first", 6, tell_one_by_one },
 	{ "shared-all-at-once", "all nodes go, new ones come an hour later", 4, tell_all_at_once },
 	{ "shared-api-away", "owned blocks serve, and the term goes on", 3, tell_api_away },

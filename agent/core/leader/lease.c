@@ -192,6 +192,20 @@ static bool misses_leader(const struct leader_ctx *ctx)
 	return !leader || leader->suspicion || shared_store_is_behind(ctx);
 }
 
+/* Returns true if a neighbour has begun to follow a later term since we last saw the lease. An
+ * operator's command takes the lease from a healthy leader, which accepts no ledger from its
+ * successor until it has noticed that. */
+static bool hears_of_successor(const struct leader_ctx *ctx)
+{
+	if (!ctx->lease.held)
+		return false;
+	FOR_EACH_CONN (conn, &ctx->member->conns)
+		if (conn->term.number > ctx->replica->trust.term &&
+		    instant_reached(conn->term.since, ctx->lease.answered_at))
+			return true;
+	return false;
+}
+
 struct instant lease_deadline(const struct leader_ctx *ctx)
 {
 	const struct lease *lease = &ctx->lease;
@@ -199,7 +213,9 @@ struct instant lease_deadline(const struct leader_ctx *ctx)
 
 	if (lease->call.id)
 		return lease->call.until;
-	if (lease->held && lease->current)
+	if (hears_of_successor(ctx))
+		wait_ms = SHARED_STORE_RETRY_MS;
+	else if (lease->held && lease->current)
 		wait_ms = is_poor_leader(ctx) ? LEASE_POOR_RENEW_MS : LEASE_RENEW_MS;
 	else if (admin_wants_lease(ctx))
 		wait_ms = LEASE_READ_MS;
@@ -218,7 +234,7 @@ void lease_run(struct leader_ctx *ctx)
 		lease_give_up(ctx, 0);
 	if (lease->call.id || !instant_reached(ctx->out->now, lease_deadline(ctx)))
 		return;
-	if (lease->held && lease->current)
+	if (lease->held && lease->current && !hears_of_successor(ctx))
 		write_lease(ctx);
 	else
 		(void)shared_call_open(ctx, &lease->call, CALL_READ_LEASE);

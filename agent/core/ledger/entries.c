@@ -203,6 +203,15 @@ static bool suits_node(const struct access_entry *client, const struct peer_row 
 	return true;
 }
 
+/* A command is applied again if the reply to its write was lost. Refusing it then would leave a
+ * client whose private key nobody has, since weftctl shows the key only after a success. */
+static bool repeats_client(const struct access_entry *client, const struct access_entry *old)
+{
+	return old && memcmp(&old->key, &client->key, sizeof(old->key)) == 0 &&
+	       uid_eq(&old->nodes[0], &client->nodes[0]) &&
+	       strcmp(old->scopes, client->scopes) == 0;
+}
+
 static void prepare_client(const struct ledger *ledger, struct access_entry *client,
 			   struct reply *reply)
 {
@@ -334,6 +343,8 @@ static void prepare_entry(const struct ledger *ledger, struct access_entry *entr
 			     "the cluster has %zu clients, routes and multicast networks, and no "
 			     "room for more",
 			     config->n_access);
+	else if (entry->kind == ACCESS_CLIENT && repeats_client(entry, old))
+		entry->address = old->address;
 	else if (entry->kind == ACCESS_CLIENT)
 		prepare_client(ledger, entry, reply);
 	else if (entry->kind == ACCESS_ROUTE)

@@ -95,6 +95,19 @@ TEST(a_name_and_a_key_belong_to_one_client)
 	ledger_done(&ledger);
 }
 
+TEST(a_repeated_command_keeps_the_client)
+{
+	struct ledger ledger = ledger_with_node();
+	uint32_t address;
+
+	must_apply(&ledger, add_client(1));
+	address = ledger.config.access[0].address;
+	must_apply(&ledger, add_client(1));
+	CHECK(ledger.config.n_access == 1 && ledger.config.access[0].address == address);
+	check_ledger(&ledger);
+	ledger_done(&ledger);
+}
+
 TEST(overlapping_routes_need_the_same_gateways)
 {
 	struct ledger ledger = ledger_with_node();

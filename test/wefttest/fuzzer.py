@@ -36,6 +36,6 @@ def fuzz(program, corpus, seed, seconds):
         run(program, *options, "-minimize_crash=1", f"-runs={SHRINK_RUNS}", "-max_total_time=60",
             found[0])
         smallest = min((path.read_bytes() for path in pathlib.Path(crashes).iterdir()), key=len)
-    kept = pathlib.Path(corpus, f"crash-{hashlib.sha256(smallest).hexdigest()[:8]}")
+    kept = pathlib.Path(corpus, f"crash-{hashlib.sha256(smallest).hexdigest()[:8]}.bin")
     kept.write_bytes(smallest)
     return report, kept

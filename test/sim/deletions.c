@@ -168,7 +168,9 @@ static void tell_old_backups(struct world *world)
 		node_boot(world, nth(world, n));
 		start(world, n);
 	}
-	pass(world, 2 * MINUTE_MS);
+	pass(world, MINUTE_MS - 5000);
+	expect(world, world->api->ledger.value.version == 0, "nobody waits for the lost version");
+	pass(world, MINUTE_MS);
 	expect_joined(world, 2);
 	expect_errors(world); /* one says that a version is lost */
 }

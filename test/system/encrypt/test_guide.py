@@ -52,7 +52,7 @@ def test_commands_of_the_guide_encrypt_all_pairs(cluster):
     doctors.run_command(n1, Manual().take(ENCRYPTION, "weftctl set encrypt"))
     assert encrypted.pairs(n1) == {"encrypted": 2}, "'status --wait' has returned too early"
     wait_pairs(n3, encrypted=2)
-    assert "encrypted 2 of 2 pairs with this node" in shown(n3, "status"), "the guide quotes this"
+    assert "encrypted with 2 of 2 other nodes" in shown(n3, "status"), "the guide quotes this"
     assert shown(n3, "peers").count(" encrypted") == 2
 
 

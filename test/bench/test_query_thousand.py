@@ -122,7 +122,7 @@ def test_page_is_small_and_shows_the_fault(node, growth):
         assert "unreachable" in browser.text("#cell-info")
         assert DEAF in browser.text("#trace-title")
         assert (browser.value("[...document.querySelectorAll('#blocks svg')].map("
-                              "svg => +svg.ariaLabel.match(/: (\\d+) pods/)[1]).sort()") ==
+                              "svg => +svg.ariaLabel.match(/: (\\d+) containers/)[1]).sort()") ==
                 [29] * 9 + [30] * 33), "pods of the fullest nodes"
         browser.wait_text("#containers-of", "200 shown")
         browser.press("Tab", "Enter")

@@ -31,7 +31,7 @@ static void dispatch_load(struct core *core, const struct request *request)
 
 static void dispatch_status(struct core *core, const struct request *request)
 {
-	bool needs_pods = request->status.all_pods || request->status.containers_max > 0;
+	bool needs_pods = request->status.all_pods || request->status.with_containers;
 
 	if (request->status.by_operator)
 		rest_operator_asks(&core->route);

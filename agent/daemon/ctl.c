@@ -441,11 +441,9 @@ static struct request request_for_page(struct agent *agent, const struct page_re
 	struct overview_request overview = {
 		.first_row = page->first_row,
 		.n_rows = page->asked == PAGE_NODES ? OVERVIEW_ROWS : 1,
+		.workloads_max = page->asked == PAGE_CONTAINERS ? OVERVIEW_WORKLOADS : 0,
 	};
 
-	/* The extra one tells whether there are more. */
-	if (page->asked == PAGE_CONTAINERS)
-		overview.containers_max = PAGE_CONTAINERS_MAX + 1;
 	if (page->asked == PAGE_FLOWS)
 		return (struct request){ REQUEST_QUERY, .query = flows };
 	return (struct request){ REQUEST_OVERVIEW, .overview = overview };

@@ -124,7 +124,8 @@ def test_page_is_small_and_shows_the_fault(node, growth):
         assert (browser.value("[...document.querySelectorAll('#blocks svg')].map("
                               "svg => +svg.ariaLabel.match(/: (\\d+) containers/)[1]).sort()") ==
                 [29] * 9 + [30] * 33), "pods of the fullest nodes"
-        browser.wait_text("#workloads-of", "the first ")
+        assert re.fullmatch(r"15,[3-9]\d\d containers", browser.wait_text("#workloads-of", "cont"))
+        assert browser.value("document.querySelectorAll('#workloads .card li').length") == 100
         browser.press("Tab", "Enter")
         browser.wait_text("#cell-info", "nothing arrives")
         browser.wait_text("#hops", " at 172.18.1.145")  # the outline lacks the address

@@ -302,9 +302,8 @@ struct trace_request { /* `weftctl trace` */
 struct status_request {
 	bool by_operator; /* from weftctl, and not from one of Weft's programs */
 	/* Which of the long lists to include. */
-	bool with_peers, with_blocks, with_pods, with_holders;
+	bool with_peers, with_blocks, with_pods, with_holders, with_containers;
 	bool with_objects; /* the namespaces and policies */
-	size_t containers_max;
 	/* The cluster's pods are returned in pages, ordered by address block. `first_block` is the
 	 * block at which the requested page starts. */
 	bool all_pods;
@@ -363,7 +362,7 @@ struct filter_counts {
 
 struct overview_request {
 	size_t first_row, n_rows; /* the part of the list of nodes; at most OVERVIEW_ROWS */
-	size_t containers_max;
+	size_t workloads_max;
 };
 
 struct request {

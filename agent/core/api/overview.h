@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The data for the agent's status web page: this node's status, a part of the list of nodes, and a
- * packet trace of this node's worst path. wire/ctl/page_json.c converts it to JSON.
+ * The data for the agent's status web page: this node's status, a part of the list of nodes, the
+ * workloads, and a packet trace of this node's worst path. wire/ctl/page_json.c converts it to
+ * JSON.
  */
 #include "core/api/types.h"
 #include "proto/local.pb-c.h"
@@ -13,6 +14,8 @@ enum {
 	/* The web page draws blocks only for the nodes with the most pods. This is the number of
 	 * such nodes. */
 	OVERVIEW_FULLEST = 42,
+	OVERVIEW_WORKLOADS = 512,
+	OVERVIEW_WORKLOAD_NODES = 4,
 };
 
 /* The usage of one block. In each mask, bit i stands for address i of the block. */
@@ -35,6 +38,14 @@ struct overview_node {
 	struct overview_block blocks[OVERVIEW_BLOCKS]; /* the node's blocks, fullest first */
 };
 
+struct overview_workload {
+	const char *application, *name;
+	const char *address, *ports; /* of its first replica */
+	uint32_t n_replicas, n_down;
+	size_t n_nodes;
+	const char *nodes[OVERVIEW_WORKLOAD_NODES]; /* the first nodes that run a replica */
+};
+
 enum overview_progress {
 	OVERVIEW_PENDING, /* the first query has not finished yet */
 	OVERVIEW_DONE,
@@ -55,4 +66,7 @@ struct overview {
 	uint32_t rows_sum;
 	size_t first_row, n_rows; /* the part of the list that `nodes` describes */
 	struct overview_node nodes[OVERVIEW_ROWS];
+	size_t n_workloads;
+	struct overview_workload *workloads; /* sorted by application, and then by name */
+	bool has_more_workloads;
 };

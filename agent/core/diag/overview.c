@@ -1,14 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Gathers what the status web page shows in addition to the nodes' own reports: each node's fullest
- * blocks, and the last automatic packet trace of an unreachable path.
+ * blocks, the workloads, and the last automatic packet trace of an unreachable path.
  */
 #include "core/diag/private.h"
 
 #include <assert.h>
+#include <string.h>
 
 #include "base/crc32c.h"
+#include "base/text.h"
+#include "base/vec.h"
 #include "core/api/overview.h"
+
+/* Any local user can load the page, so its work is bounded. This is enough for 200 full nodes. */
+enum { PODS_READ_MAX = 32768 };
 
 static struct overview_block read_block(const struct diag_ctx *ctx, uint32_t index)
 {
@@ -110,6 +116,71 @@ static uint32_t sum_of_rows(const struct diag_ctx *ctx)
 	return sum;
 }
 
+static int compare_workload(const struct overview_workload *row, const struct workload *workload)
+{
+	return strcmp(row->application, workload->scope) ?: strcmp(row->name, workload->name);
+}
+
+/* Returns the row of the pod's workload, or NULL if it is new and the list is full. */
+static struct overview_workload *row_for(struct diag_ctx *ctx, const struct named_pod *pod,
+					 size_t max, struct overview *overview)
+{
+	SCOPED_ARENA(arena);
+	struct workload workload =
+		workload_of_pod(pod->name, identity_unpack(pod->identity, &arena), &arena);
+	struct overview_workload *rows = overview->workloads;
+	size_t n = overview->n_workloads;
+	size_t at = VEC_LOWER_BOUND(n, i, compare_workload(&rows[i], &workload) < 0);
+	char address[TEXT_IP4_MAX];
+
+	if (at < n && compare_workload(&rows[at], &workload) == 0)
+		return &rows[at];
+	if (n == max)
+		return NULL;
+	memmove(rows + at + 1, rows + at, (n - at) * sizeof(*rows));
+	overview->n_workloads++;
+	rows[at] = (struct overview_workload){
+		.application = out_text(ctx->out, "%s", workload.scope),
+		.name = out_text(ctx->out, "%s", workload.name),
+		.address = out_text(ctx->out, "%s", text_ip4(address, pod->address)),
+		.ports = out_text(ctx->out, "%s", identity_label(pod->identity, LABEL_PORTS) ?: ""),
+	};
+	return &rows[at];
+}
+
+static void add_replica(struct overview_workload *row, const char *node, bool is_down)
+{
+	row->n_replicas++;
+	row->n_down += is_down;
+	for (size_t i = 0; i < row->n_nodes; i++)
+		if (strcmp(row->nodes[i], node) == 0)
+			return;
+	if (row->n_nodes < OVERVIEW_WORKLOAD_NODES)
+		row->nodes[row->n_nodes++] = node;
+}
+
+static void list_workloads(struct diag_ctx *ctx, size_t max, struct overview *overview)
+{
+	size_t n_read = 0;
+
+	overview->workloads = out_alloc(ctx->out, max * sizeof(*overview->workloads));
+	for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);) {
+		struct overview_workload *row;
+
+		if (++n_read > PODS_READ_MAX) {
+			overview->has_more_workloads = true;
+			return;
+		}
+		if (pod.address != pod.ip) /* a container has one pod on each of its networks */
+			continue;
+		row = row_for(ctx, &pod, max, overview);
+		if (row)
+			add_replica(row, node_name_of(ctx->node, pod.node), pod.is_down);
+		else
+			overview->has_more_workloads = true;
+	}
+}
+
 void overview_gather(struct diag_ctx *ctx, const struct overview_request *asked,
 		     const Weft__Local__Query *query, struct overview *ret)
 {
@@ -129,4 +200,6 @@ void overview_gather(struct diag_ctx *ctx, const struct overview_request *asked,
 		ret->nodes[i].queried = query->nodes[asked->first_row + i];
 	if (ret->n_rows > 0)
 		describe_nodes(ctx, ret);
+	if (asked->workloads_max > 0)
+		list_workloads(ctx, asked->workloads_max, ret);
 }

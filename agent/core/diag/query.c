@@ -539,8 +539,7 @@ void query_overview_requested(struct diag_ctx *ctx, const struct request *reques
 	struct query_facts own;
 
 	rest_operator_asks(ctx->route);
-	overview->status = report_gather(
-		ctx->status, &(struct status_request){ .containers_max = asked->containers_max });
+	overview->status = report_gather(ctx->status, &(struct status_request){ 0 });
 	own = query_own_state(ctx, overview->status);
 	report = query_rows(ctx, &own, &shown);
 	overview->progress = ctx->view->n_attached > QUERY_PAGE_ROWS_MAX ? OVERVIEW_TOO_LARGE

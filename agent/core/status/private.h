@@ -176,7 +176,7 @@ struct status_ctx {
 
 /* ---- report_containers.c: the named containers on all nodes */
 
-void report_containers(struct status_ctx *ctx, size_t max, Weft__Local__Status *report);
+void report_containers(struct status_ctx *ctx, Weft__Local__Status *report);
 /* Lists the containers of a node that is down, as in "web, db and 2 more ran there". If `node` is
  * NULL, it covers all nodes that are down. Returns NULL if there are no such containers, or if
  * container names are disabled. */

@@ -427,7 +427,8 @@ Weft__Local__Status *report_gather(struct status_ctx *ctx, const struct status_r
 		fill_pods(ctx, report);
 	if (asked->with_holders)
 		fill_holders(ctx, report);
-	report_containers(ctx, asked->containers_max, report);
+	if (asked->with_containers)
+		report_containers(ctx, report);
 	if (asked->with_objects)
 		add_objects(ctx, report);
 	if (asked->all_pods)

@@ -43,11 +43,11 @@ static int compare_containers(const void *a, const void *b)
 	return order ?: strcmp(x->network, y->network);
 }
 
-void report_containers(struct status_ctx *ctx, size_t max, Weft__Local__Status *report)
+void report_containers(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	size_t n = 0;
 
-	for (struct named_pod pod = { 0 }; n < max && names_next_pod(ctx->policy, &pod);)
+	for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);)
 		n++;
 	if (n == 0)
 		return;

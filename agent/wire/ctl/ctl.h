@@ -211,7 +211,7 @@ struct bytes page_http_encode(const struct page_request *request, struct bytes j
  * handled. Long lists are truncated.
  */
 
-enum { PAGE_EVENTS_MAX = 40, PAGE_CONTAINERS_MAX = 2000 };
+enum { PAGE_EVENTS_MAX = 40 };
 
 const char *page_json_status(const struct overview *overview, struct arena *arena);
 /* Builds the list of nodes with their probe results. In a cluster of more than OVERVIEW_ROWS nodes,

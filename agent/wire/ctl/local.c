@@ -287,7 +287,7 @@ static int decode_status(struct decoding *d, const Weft__Local__StatusAsk *from)
 					 .with_blocks = from->blocks,
 					 .with_pods = from->pods,
 					 .with_holders = from->holders,
-					 .containers_max = from->containers ? SIZE_MAX : 0,
+					 .with_containers = from->containers,
 					 .with_objects = from->objects,
 					 .all_pods = from->all_pods,
 					 .first_block = from->first_block,

@@ -326,56 +326,31 @@ const char *page_json_access(const struct overview *overview, struct arena *aren
 	return print_tree(json, arena);
 }
 
-static bool is_same_workload(const Weft__Local__Container *a, const Weft__Local__Container *b)
+static cJSON *workload_of(const struct overview_workload *workload)
 {
-	return strcmp(a->application, b->application) == 0 && strcmp(a->workload, b->workload) == 0;
-}
-
-static void push_node(cJSON *nodes, const char *name)
-{
-	enum { NODES_SHOWN = 4 };
-
-	for (const cJSON *item = nodes->child; item; item = item->next)
-		if (strcmp(item->valuestring, name) == 0)
-			return;
-	if (cJSON_GetArraySize(nodes) < NODES_SHOWN)
-		push_text(nodes, name);
-}
-
-/* A workload's entries are adjacent, and so are those of a container on several networks. Returns
- * how many entries the workload has. */
-static size_t add_workload(struct list *to, Weft__Local__Container *const *all, size_t n)
-{
-	cJSON *json = json_with("application", all[0]->application);
+	cJSON *json = json_with("application", workload->application);
 	cJSON *nodes = cJSON_AddArrayToObject(json, "nodes");
-	size_t used = 0, n_replicas = 0, n_down = 0;
 
-	for (; used < n && is_same_workload(all[0], all[used]); used++) {
-		if (used > 0 && strcmp(all[used - 1]->address, all[used]->address) == 0)
-			continue;
-		n_replicas++;
-		n_down += all[used]->down != 0;
-		push_node(nodes, all[used]->node);
-	}
-	json_text(json, "name", all[0]->workload);
-	json_text(json, "address", all[0]->address);
-	json_text(json, "ports", all[0]->ports);
-	json_u64(json, "n", n_replicas);
-	json_u64(json, "down", n_down);
-	add_item(to, json);
-	return used;
+	for (size_t i = 0; i < workload->n_nodes; i++)
+		push_text(nodes, workload->nodes[i]);
+	json_text(json, "name", workload->name);
+	json_text(json, "address", workload->address);
+	json_text(json, "ports", workload->ports);
+	json_u64(json, "n", workload->n_replicas);
+	json_u64(json, "down", workload->n_down);
+	return json;
 }
 
 const char *page_json_containers(const struct overview *overview, struct arena *arena)
 {
-	const Weft__Local__Status *status = overview->status;
-	size_t at = 0, n = MIN(status->n_containers, (size_t)PAGE_CONTAINERS_MAX);
 	cJSON *json = cJSON_CreateObject();
 	struct list workloads = { cJSON_AddArrayToObject(json, "workloads") };
+	size_t at = 0;
 
-	while (at < n && has_room(&workloads))
-		at += add_workload(&workloads, status->containers + at, n - at);
-	cJSON_AddBoolToObject(json, "more", at < status->n_containers);
+	while (at < overview->n_workloads && has_room(&workloads))
+		add_item(&workloads, workload_of(&overview->workloads[at++]));
+	cJSON_AddBoolToObject(json, "more",
+			      at < overview->n_workloads || overview->has_more_workloads);
 	return print_tree(json, arena);
 }
 

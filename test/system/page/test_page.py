@@ -10,7 +10,7 @@ import pytest
 
 from wefttest import Cluster, metrics, wait_until, web
 from wefttest.access import join
-from wefttest.names import add_container
+from wefttest.names import add_container, connect
 from wefttest.page import made_up
 from wefttest.page.browser import DESKTOP, PHONE, WIRE_MAX, Browser, need_chromium
 from wefttest.tour import read_until, start
@@ -149,8 +149,10 @@ def test_fault_comes_before_the_applications(browser, show):
         document = json.loads(web.get(cluster.nodes[0], "/containers.json").body)
         return document["workloads"] and document
     with Cluster(1, [metrics.OPEN]) as cluster:
-        add_container(cluster.nodes[0], "shop-db-1", "shop_back", "alias.weft/db", runtimeConfig={
-            "portMappings": [{"hostPort": 8080, "containerPort": 80}]})
+        port = {"hostPort": 8080, "containerPort": 80}
+        db = add_container(cluster.nodes[0], "shop-db-1", "shop_back", "alias.weft/db",
+                           runtimeConfig={"portMappings": [port]})
+        connect(db, "shop_front")  # It still counts once.
         show(5, PHONE, containers=wait_until(listed, 30, "the container"))
     shown = browser.wait_text("#workloads", "8080")
     assert shown.split() == ["shop", "1", "container", "db", "8080:80/tcp", "n1"]

@@ -6,6 +6,7 @@ import random
 import pytest
 
 from wefttest import Cluster, flows, metrics, policies, port_forward, traffic, wait_until
+from wefttest.lines import wait_well
 from wefttest.page.browser import PHONE, Browser, need_chromium
 from wefttest.pod import cni_config
 from wefttest.traffic import Dial
@@ -44,6 +45,7 @@ def test_map_is_readable_and_explains_a_refusal(size):
     with Cluster(2, [metrics.OPEN]) as cluster, Browser() as browser:
         flows.start_recording(cluster.nodes)
         own = make_traffic(cluster, size)
+        wait_well(cluster.nodes)  # Until then, the page begins with its advice.
         browser.screen()
         browser.open(port_forward.open_to(cluster.nodes[0]))
         browser.wait_text("#flows-of", f"{size} workloads")

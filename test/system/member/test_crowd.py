@@ -42,6 +42,9 @@ class Gossiper(Agent):
         self.name = name
         self.socket = f"/run/{name}/{os.path.basename(SOCKET)}"
         self.creates = number == 0
+        # It has no pods to serve. With names, each agent would rewrite its table of all nodes
+        # whenever one is suspected, which is more than two cores can do for 1,000 of them.
+        self.wants, self.env = (), {"WEFT_NAMES": "off"}
         self.start(OFF, "--name", name, "--node-ip", address_of(number), "--port", 7000,
                    "--peer", ",".join(SEEDS), "--secret-file", SECRET,
                    "--state", f"/var/lib/{name}", "--run", f"/run/{name}",
@@ -140,6 +143,7 @@ def test_node_with_pods_refuses_the_flag(cluster):
 def test_crowd_agrees_and_leaves_the_kernel_alone(cluster, size):
     node, = cluster.nodes
     node.ip("\n".join(f"addr replace {address_of(i)}/32 dev eth0" for i in range(size)))
+    node.run("mount", "-o", "remount,size=128m", "/run")  # for the files of all these agents
     before = node.state()
     agents = []
     while len(agents) < size:

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """This build must understand the samples of every frozen version: see
-docs/reference/compatibility.md. If one of these tests fails, change the code, not the sample."""
+docs/reference/compatibility.md. If one of these tests fails, change the code, not the sample.
+Until the first release nothing is frozen, and the build reads samples that it has just recorded."""
 
 import json
 import pathlib
@@ -20,9 +21,13 @@ SETTINGS = [line.split() for line in (formats.HOME / "settings").read_text().spl
             if not line.startswith("#")]
 
 
-@pytest.fixture(scope="module", params=formats.frozen(), ids=lambda path: path.name)
-def samples(request):
-    return request.param
+@pytest.fixture(scope="module", params=[path.name for path in formats.frozen()] or ["fresh"])
+def samples(request, tmp_path_factory):
+    if formats.frozen():
+        return formats.HOME / request.param
+    fresh = tmp_path_factory.mktemp("samples")
+    formats.record(fresh)
+    return fresh
 
 
 @pytest.fixture(scope="module")
@@ -61,8 +66,10 @@ def shape(value, path=""):
     return set() if value is None else found
 
 
-def test_this_version_is_frozen():
-    assert packing.version() in [path.name for path in formats.frozen()], "run test/formats/freeze"
+def test_a_released_version_is_frozen():
+    changelog = pathlib.Path(SOURCE, "CHANGELOG.md").read_text()
+    if f"## {packing.version()} (not released)" not in changelog:
+        assert formats.HOME / packing.version() in formats.frozen(), "run test/formats/freeze"
 
 
 def test_wire_samples_are_understood(samples):

@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Builds the previous version of Weft, from the commit that last froze its formats."""
+"""Builds the previous version of Weft, from the commit that last froze its formats. While no
+formats are frozen, the last commit stands in for it."""
 
 import os
 import shutil
 import subprocess
 import tempfile
 
-from wefttest import SOURCE, Skip, step
+from wefttest import SOURCE, Skip, formats, step
 
 OLD = "weftd-previous"  # the name of its weftd on a host
 
@@ -18,9 +19,12 @@ def git(*argv):
 
 def last_frozen_commit():
     """A commit that freezes a new version is tested against the version before it."""
-    found = git("log", "-1", "--diff-filter=A", "--format=%H", "HEAD^", "--",
-                "test/formats/*/wire.txt")
-    return found.decode().strip() or "HEAD"
+    for samples in reversed(formats.frozen()):
+        change = git("log", "-1", "--diff-filter=AD", "--name-status", "--format=%H", "HEAD^", "--",
+                     samples / "wire.txt").decode().split()
+        if change and change[1] == "A":
+            return change[0]
+    return "HEAD"
 
 
 def build(target):

@@ -110,13 +110,14 @@ static void add_address(struct scope_addresses *list, uint32_t address)
 	*VEC_PUSH(list->items, list->n, list->cap) = address;
 }
 
-/* New visitors go to the healthiest targets that are ready. Those who are connected keep theirs
- * until its node is down, and even then if there is no other. */
+/* New visitors go to the healthiest targets that are ready. That may be one on a silent node, whose
+ * kernel forwards packets while its agent is stopped. Visitors who are connected keep their target
+ * unless its node is silent and a better one exists. */
 static void list_targets(struct access_ctx *ctx, const struct access_entry *entry,
 			 struct want_publication *want)
 {
 	struct scope_addresses local = { 0 }, chosen = { 0 }, up = { 0 }, all = { 0 };
-	enum gateway_health best = GATEWAY_JUST_SILENT;
+	enum gateway_health best = GATEWAY_DEAD;
 
 	for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);) {
 		enum gateway_health health;
@@ -143,8 +144,8 @@ static void list_targets(struct access_ctx *ctx, const struct access_entry *entr
 	}
 	want->local = scope_finish_list(&local, &ctx->arena);
 	want->chosen = scope_finish_list(&chosen, &ctx->arena);
-	want->kept = scope_finish_list(up.n ? &up : &all, &ctx->arena);
-	free(up.n ? all.items : up.items);
+	want->kept = scope_finish_list(best > GATEWAY_DEAD ? &up : &all, &ctx->arena);
+	free(best > GATEWAY_DEAD ? all.items : up.items);
 }
 
 /* The ports that are in use although no socket may show it. */

@@ -40,21 +40,19 @@ static void find_targets(struct status_ctx *ctx, const struct access_entry *entr
 			continue;
 		if (front_lacks_route(pod.identity))
 			add_name(ctx, &unrouted, pod_text(ctx, &pod));
-		else if (ports_is_down(ctx->access, &pod))
-			add_name(ctx, &down, pod_text(ctx, &pod));
 		else if (identity_label(pod.identity, LABEL_UNREADY))
 			add_name(ctx, &unready, pod_text(ctx, &pod));
+		else if (ports_is_down(ctx->access, &pod))
+			add_name(ctx, &down, out_text(ctx->out, "%s (down)", pod_text(ctx, &pod)));
 		else
 			add_name(ctx, &up, pod_text(ctx, &pod));
 	}
-	ret->targets = names_text(ctx, &up);
+	ret->targets = names_text(ctx, up.n > 0 ? &up : &down);
 	ret->unrouted = names_text(ctx, &unrouted);
-	if (up.n > 0)
+	if (*ret->targets)
 		return;
 	if (unrouted.n > 0)
 		ret->why = out_text(ctx->out, "%s: no default route through Weft", ret->unrouted);
-	else if (down.n > 0)
-		ret->why = out_text(ctx->out, "%s: the node is down", names_text(ctx, &down));
 	else if (unready.n > 0)
 		ret->why = out_text(ctx->out, "%s: not ready", names_text(ctx, &unready));
 	else

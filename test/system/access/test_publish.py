@@ -85,6 +85,19 @@ def test_udp_flow_follows_the_exit(rig):
     wait_leaves_by(rig, rig.n1)
 
 
+@pytest.mark.slow
+def test_ports_stay_open_while_the_agent_at_home_is_stopped(rig):
+    def is_down(status):
+        publication, = status["publications"]
+        return "down" in publication["targets"] + publication["why"]
+    rig.n2.agent.stop()
+    try:
+        rig.n1.agent.wait_status(is_down, "the front node to give up on n2's agent")
+        wait_visited(rig)
+    finally:
+        rig.n2.agent.start()
+
+
 @pytest.mark.parametrize("rules", ["DOCKER", "UFW"])
 def test_beside_a_firewall(rig, rules):
     for node in rig.nodes:

@@ -379,7 +379,7 @@ enum keyword {
 	DNAT_TO_NODE,     /* DNAT to the node's overlay address */
 	DNAT_TO_WEFT_DNS, /* takes OVERLAY_IP or LOOPBACK as the new destination */
 	/* Statements for the fast path. */
-	KEEP_SLOW, /* gives the packet a mark, unless it has one */
+	KEEP_SLOW, /* gives the packet a mark, unless it has one other than the operand */
 	MISLEAD,   /* moves TCP's numbers by 2 GiB; doing it twice restores them */
 	ADD_LABEL,
 	/* Statements for relays and probes. REFLECT, RESTORE_PROBE_PORT and SET_... edit each
@@ -706,8 +706,12 @@ static const struct row {
 	  { { ICMP }, { CT_STATE, IP_CT_RELATED }, { QUOTES_RANGE }, { DADDR, RANGE },
 	    { IIF, OVERLAY, NOT }, { GOTO, .chain = "outside_to_range" } } },
 
-	/* The fast path repeats what the kernel did with a packet, unless that has a mark. A packet
-	 * without a conntrack entry has missed NAT, and would teach it to skip NAT too. */
+	/* The fast path repeats what the kernel did with a packet, unless that has a mark.
+	 * MARK_AT_GATEWAY does not count, because io/access removes it before the packet leaves. */
+	{ "forward", "an exit leads back to a pod", FAST_PATH | DUAL,
+	  { { DADDR, RANGE }, { KEEP_SLOW, MARK_AT_GATEWAY } } },
+	/* A packet without a conntrack entry has missed NAT, and would teach the fast path to skip
+	 * NAT too. */
 	{ "forward", "no example for the fast path", FAST_PATH | DUAL,
 	  { { CT_NONE }, { DADDR, RANGE }, { KEEP_SLOW } } },
 	{ "forward", "conntrack needs each packet", FAST_PATH | DUAL,
@@ -1505,7 +1509,7 @@ static void add_fast_path_statement(struct nftnl_rule *rule, const struct step *
 		nft_add_ct_label(rule, step->operand);
 		break;
 	case KEEP_SLOW:
-		nft_match_meta_u32(rule, NFT_META_MARK, IS, 0);
+		nft_match_meta_u32(rule, NFT_META_MARK, IS, step->operand);
 		nft_set_mark(rule, EBPF_MARK_KEEP_SLOW);
 		break;
 	default:

@@ -2,9 +2,11 @@
 """Published ports and an exit on a LAN without encryption, where the outside host is the visitor.
 lines/test_publish.py has the homes."""
 
+import socket
+
 import pytest
 
-from wefttest import NotYet, access, dual, firewalls, policies, traffic, wait_until
+from wefttest import NotYet, access, dual, ebpf, firewalls, policies, traffic, wait_until
 from wefttest.front import wait_seen
 from wefttest.layout import OUTSIDE, RANGE
 from wefttest.names import add_container
@@ -14,6 +16,7 @@ from wefttest.traffic import Dial
 pytestmark = [pytest.mark.ci, pytest.mark.story, pytest.mark.cores(0.25)]
 
 PORTS = "25,25/udp,7100-7101:7200,7100-7101:7200/udp"
+PUBLIC = "203.0.113.1"
 
 
 @pytest.fixture(scope="module")
@@ -83,6 +86,28 @@ def test_udp_flow_follows_the_exit(rig):
             rig.n1.weftctl("route", verb, "default", "--network=shop")
             wait_source(node)
     wait_leaves_by(rig, rig.n1)
+
+
+def test_idle_connection_to_the_own_port_is_kept(rig):
+    """The server speaks first, as with SSH. Conntrack keeps a connection for only five minutes if
+    it sees some of its packets, and the fast path carries the others."""
+    def is_kept_for_days():
+        entry = rig.n1.run("conntrack", "-L", "-p", "tcp", "--orig-dst", PUBLIC)
+        return int(entry.split()[2]) > 86400 or NotYet(entry)
+    ebpf.skip_unless_built()
+    ebpf.wait_open(rig.mail, rig.near)
+    rig.n1.ip(f"addr add {PUBLIC} dev lo")  # an exit does not carry packets for private addresses
+    with (traffic.listen(rig.mail, False, "tcp", 7200) as server,
+          traffic.new_socket(rig.mail, False, socket.SOCK_STREAM) as client):
+        client.settimeout(traffic.WAIT_S)
+        client.connect((PUBLIC, 7100))
+        with server.accept()[0] as accepted:
+            accepted.settimeout(traffic.WAIT_S)
+            for sender, receiver in ((accepted, client), (client, accepted)) * 50:
+                sender.send(b"!")
+                assert receiver.recv(1) == b"!"
+            wait_until(is_kept_for_days, 10, "the last acknowledgement to reach conntrack")
+    rig.n1.ip(f"addr del {PUBLIC}/32 dev lo")
 
 
 @pytest.mark.slow

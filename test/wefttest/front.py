@@ -35,6 +35,7 @@ class Visited(Lines):
     def prepare(node):
         node.sysctl(dual.FORWARDING, 1)
         node.sysctl("net/ipv4/conf/all/rp_filter", 1)
+        node.sysctl("net/ipv4/conf/all/src_valid_mark", 1)  # as Tailscale does
 
     def reboot(self, *nodes):
         for node in nodes:

@@ -127,6 +127,14 @@ static void add_gateway(struct access_pass *pass, const struct want_gateway *gat
 		add_route(to, *old);
 }
 
+/* With the sysctl src_valid_mark, which Tailscale and wg-quick set, the kernel checks a packet's
+ * source by a lookup with the packet's mark. It would find the pod behind our default route, and
+ * drop the packet. A throw route hands that lookup on to the main table. */
+static void add_way_to_pods(const struct want_access *want, struct route_list *to)
+{
+	add_route(to, (struct rtnl_route){ access_range(want, 4), .type = RTN_THROW });
+}
+
 static struct route_list list_wanted(struct access_pass *pass, const struct route_list *have)
 {
 	const struct want_access *want = pass->want;
@@ -136,6 +144,8 @@ static struct route_list list_wanted(struct access_pass *pass, const struct rout
 	for (size_t i = 0; i < want->n_routes; i++)
 		if (is_served(want, &want->routes[i]))
 			add_gateway(pass, &want->routes[i].gateway, have, &wanted);
+	if (want->front.has_entries && front.state != GATEWAY_HERE)
+		add_way_to_pods(want, &wanted);
 	FOR_EACH_FAMILY (len, want) {
 		front.prefix.ip.len = len;
 		if (want->front.has_entries)

@@ -17,6 +17,7 @@ pytestmark = [pytest.mark.ci, pytest.mark.story, pytest.mark.cores(0.25)]
 
 PORTS = "25,25/udp,7100-7101:7200,7100-7101:7200/udp"
 PUBLIC = "203.0.113.1"
+SRC_VALID_MARK = "net/ipv4/conf/all/src_valid_mark"
 
 
 @pytest.fixture(scope="module")
@@ -108,6 +109,18 @@ def test_idle_connection_to_the_own_port_is_kept(rig):
                 assert receiver.recv(1) == b"!"
             wait_until(is_kept_for_days, 10, "the last acknowledgement to reach conntrack")
     rig.n1.ip(f"addr del {PUBLIC}/32 dev lo")
+
+
+def test_source_is_checked_with_the_mark(rig):
+    """Tailscale and wg-quick set this sysctl, and the later tests keep it."""
+    nas = access.add_lan(rig, "home", [rig.n1])
+    rig.n1.weftctl("route", "add", access.LAN, "via", "n1", "--network=shop")
+    for node in rig.nodes:
+        node.sysctl(SRC_VALID_MARK, 1)
+    wait_visited(rig)
+    wait_leaves_by(rig, rig.n1)
+    access.wait_source(rig.mail, nas, access.lan_address(rig.n1))
+    rig.n1.weftctl("route", "remove", access.LAN)
 
 
 @pytest.mark.slow

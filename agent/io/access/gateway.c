@@ -19,7 +19,8 @@
 enum {
 	ROUTING_TABLE = 6785,
 	/* The ip rule for marked packets precedes those of Tailscale and other VPNs, which could
-	 * otherwise divert the packets into their own routing tables. */
+	 * otherwise divert the packets into their own routing tables. No number is low enough for
+	 * wg-quick, whose rules go in front of the first one, so ours then moves up. */
 	PRIORITY_OF_MARK = 678,
 	PRIORITY_OF_REST = 67850, /* the fallback ip rule comes after the main table */
 	METRIC_VIA = 1,
@@ -163,28 +164,80 @@ static bool has_family(const struct route_list *list, uint8_t len)
 	return false;
 }
 
+/* The priorities that the kernel's ip rules of one family have. */
+struct priorities {
+	uint32_t ours;  /* for marked packets, or 0 if there is no such rule */
+	uint32_t ahead; /* the one that precedes all other programs' rules */
+};
+
+static void clear_priorities(void *found)
+{
+	*(struct priorities *)found = (struct priorities){ .ahead = PRIORITY_OF_MARK };
+}
+
+static void decode_priority(void *arg, const struct nlmsghdr *message)
+{
+	const struct nlattr *at[FRA_PROTOCOL + 1];
+	struct priorities *found = arg;
+	uint32_t priority;
+
+	attr_table(message, sizeof(struct fib_rule_hdr), at, FRA_PROTOCOL + 1);
+	priority = attr_u32(at[FRA_PRIORITY], 0);
+	if (at[FRA_FWMARK] && attr_u32(at[FRA_TABLE], 0) == ROUTING_TABLE)
+		found->ours = priority;
+	else if (priority > 1 && priority <= found->ahead)
+		found->ahead = priority - 1;
+}
+
+static struct priorities read_priorities(struct access_pass *pass, uint8_t len)
+{
+	uint32_t buffer[16] = { 0 };
+	struct nlmsghdr *request =
+		netlink_request(buffer, RTM_GETRULE, sizeof(struct fib_rule_hdr));
+	struct fib_rule_hdr *header = mnl_nlmsg_get_payload(request);
+	struct priorities found;
+
+	clear_priorities(&found);
+	header->family = len == 4 ? AF_INET : AF_INET6;
+	(void)netlink_dump(pass->io->route, request, decode_priority, clear_priorities, &found,
+			   access_error(pass));
+	return found;
+}
+
+static void put_mark_rules(struct netlink_batch *batch, uint16_t type, uint8_t len,
+			   uint32_t priority)
+{
+	struct ip_prefix any = { .ip.len = len };
+	struct nlmsghdr *to_nodes;
+
+	mnl_attr_put_u32(rtnl_put_rule(batch, type, any, ROUTING_TABLE, priority), FRA_FWMARK,
+			 MARK_TO_GATEWAY);
+	netlink_batch_tolerate(batch, type == RTM_NEWRULE ? EEXIST : ENOENT);
+	if (len != 4)
+		return;
+	to_nodes = rtnl_put_rule(batch, type, any, ROUTING_TABLE, priority);
+	mnl_attr_put_u32(to_nodes, FRA_FWMARK, MARK_TO_NODE);
+	mnl_attr_put_u32(to_nodes, FRA_FWMASK, MARK_TO_NODE_BITS);
+	netlink_batch_tolerate(batch, type == RTM_NEWRULE ? EEXIST : ENOENT);
+}
+
 /* Adds or removes our ip rules. Two send marked packets to our routing table. The third lets any
  * lookup from a pod address fall back to that table. Replies from the outside network are
  * not marked, so on a host without a default route, reverse path filtering would otherwise find no
  * route to their source and drop them. */
 static void put_ip_rules(struct netlink_batch *batch, const struct want_access *want, uint8_t len,
-			 bool is_wanted)
+			 struct priorities found, bool is_wanted)
 {
-	uint16_t type = is_wanted ? RTM_NEWRULE : RTM_DELRULE;
 	struct ip_prefix any = { .ip.len = len };
-	struct nlmsghdr *to_nodes;
 
-	mnl_attr_put_u32(rtnl_put_rule(batch, type, any, ROUTING_TABLE, PRIORITY_OF_MARK),
-			 FRA_FWMARK, MARK_TO_GATEWAY);
-	netlink_batch_tolerate(batch, is_wanted ? EEXIST : ENOENT);
+	if (is_wanted)
+		put_mark_rules(batch, RTM_NEWRULE, len, found.ahead);
+	if (found.ours != 0 && (!is_wanted || found.ours != found.ahead))
+		put_mark_rules(batch, RTM_DELRULE, len, found.ours);
 	if (len != 4)
 		return;
-	to_nodes = rtnl_put_rule(batch, type, any, ROUTING_TABLE, PRIORITY_OF_MARK);
-	mnl_attr_put_u32(to_nodes, FRA_FWMARK, MARK_TO_NODE);
-	mnl_attr_put_u32(to_nodes, FRA_FWMASK, MARK_TO_NODE_BITS);
-	netlink_batch_tolerate(batch, is_wanted ? EEXIST : ENOENT);
-	rtnl_put_rule(batch, type, is_wanted ? access_range(want, len) : any, ROUTING_TABLE,
-		      PRIORITY_OF_REST);
+	rtnl_put_rule(batch, is_wanted ? RTM_NEWRULE : RTM_DELRULE,
+		      is_wanted ? access_range(want, len) : any, ROUTING_TABLE, PRIORITY_OF_REST);
 	netlink_batch_tolerate(batch, is_wanted ? EEXIST : ENOENT);
 }
 
@@ -204,7 +257,8 @@ void gateway_follow_paths(struct access_pass *pass)
 	}
 	for (uint8_t len = 4; len <= 16; len += 12)
 		if (has_family(&wanted, len) || has_family(&have, len))
-			put_ip_rules(&batch, pass->want, len, has_family(&wanted, len));
+			put_ip_rules(&batch, pass->want, len, read_priorities(pass, len),
+				     has_family(&wanted, len));
 	for (size_t i = 0; i < have.n; i++)
 		if (!find_route(&wanted, have.items[i].dst, have.items[i].metric))
 			rtnl_put_route(&batch, RTM_DELROUTE, 0, &have.items[i], netlink_name_text,

@@ -18,6 +18,18 @@ pytestmark = [pytest.mark.ci, pytest.mark.story, pytest.mark.cores(0.25)]
 PORTS = "25,25/udp,7100-7101:7200,7100-7101:7200/udp"
 PUBLIC = "203.0.113.1"
 SRC_VALID_MARK = "net/ipv4/conf/all/src_valid_mark"
+# A VPN for all of the host's traffic. Nobody is at its other end. wg-quick sets a sysctl, and a
+# node's own /proc/sys is read-only.
+FULL_TUNNEL = """umask 077; cat >/run/vpn.conf <<END
+[Interface]
+PrivateKey = $(wg genkey)
+Address = 172.29.0.2/32, fd29::2/128
+[Peer]
+PublicKey = $(wg genkey | wg pubkey)
+AllowedIPs = 0.0.0.0/0, ::/0
+END
+mount -t proc proc /proc
+wg-quick up /run/vpn.conf >/run/vpn.log 2>&1 || { cat /run/vpn.log >&2; exit 1; }"""
 
 
 @pytest.fixture(scope="module")
@@ -121,6 +133,20 @@ def test_source_is_checked_with_the_mark(rig):
     wait_leaves_by(rig, rig.n1)
     access.wait_source(rig.mail, nas, access.lan_address(rig.n1))
     rig.n1.weftctl("route", "remove", access.LAN)
+
+
+@pytest.mark.slow
+def test_beside_a_full_tunnel(rig):
+    """wg-quick puts its ip rules in front of all others."""
+    rules = rig.n2.run("ip", "rule")
+    rig.n2.run("unshare", "--mount", "sh", "-ec", FULL_TUNNEL)
+    try:
+        wait_visited(rig)
+        wait_leaves_by(rig, rig.n1)
+    finally:
+        rig.n2.run("wg-quick", "down", "/run/vpn.conf")
+    wait_until(lambda: rig.n2.run("ip", "rule") == rules, 30, "the rules to be as before")
+    wait_visited(rig)
 
 
 @pytest.mark.slow

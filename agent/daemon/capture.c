@@ -85,7 +85,7 @@ static void read_capture(struct agent *agent, bool ends)
 	w->news.legacy = kernel->legacy;
 	w->news.lossy = kernel->lossy || (ends && !emptied);
 	if (ends) {
-		route_lookup_check(&w->flow, &w->news.onward, &w->news.back);
+		route_lookup_check(&w->flow, kernel->packet.mark, &w->news.onward, &w->news.back);
 		remove_capture(w);
 	}
 	agent_event(agent, &event);

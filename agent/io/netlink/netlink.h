@@ -467,9 +467,9 @@ void rtnl_put_settings(struct nlmsghdr *message, size_t n, const struct rtnl_set
 int rtnl_find_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err);
 /* Works like `ip route get fibmatch`: returns the routing table entry that matches. */
 int rtnl_match_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err);
-/* Looks up the route of a packet that arrives on `iif`. Fails if the kernel would not forward
- * it. */
-int rtnl_route_flow(struct netlink *nl, const struct flow *flow, uint32_t iif,
+/* Looks up the route of a packet with this firewall mark that arrives on `iif`, or that the host
+ * sends if `iif` is 0. Fails if the kernel would not forward it. */
+int rtnl_route_flow(struct netlink *nl, const struct flow *flow, uint32_t iif, uint32_t mark,
 		    struct rtnl_route *ret, struct err *err);
 
 /* Reads a link by name. Returns -ENODEV if there is none. After any failure, *ret is zeroed. */

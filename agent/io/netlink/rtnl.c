@@ -440,8 +440,8 @@ static void decode_route(void *arg, const struct nlmsghdr *message)
 }
 
 /* With iif 0, looks up the route of a packet from the host itself, and ignores flow->from. */
-static int ask_route(struct netlink *nl, const struct flow *flow, uint32_t iif, uint32_t flags,
-		     struct rtnl_route *ret, struct err *err)
+static int ask_route(struct netlink *nl, const struct flow *flow, uint32_t iif, uint32_t mark,
+		     uint32_t flags, struct rtnl_route *ret, struct err *err)
 {
 	char buffer[128];
 	struct nlmsghdr *request = netlink_request(buffer, RTM_GETROUTE, sizeof(struct rtmsg));
@@ -456,24 +456,26 @@ static int ask_route(struct netlink *nl, const struct flow *flow, uint32_t iif, 
 		attr_put_ip(request, RTA_SRC, &flow->from);
 		mnl_attr_put_u32(request, RTA_IIF, iif);
 	}
+	if (mark != 0)
+		mnl_attr_put_u32(request, RTA_MARK, mark);
 	*ret = (struct rtnl_route){ 0 };
 	return netlink_ask(nl, request, decode_route, ret, err);
 }
 
 int rtnl_find_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err)
 {
-	return ask_route(nl, &(struct flow){ .to = ip }, 0, 0, ret, err);
+	return ask_route(nl, &(struct flow){ .to = ip }, 0, 0, 0, ret, err);
 }
 
 int rtnl_match_route(struct netlink *nl, struct ip ip, struct rtnl_route *ret, struct err *err)
 {
-	return ask_route(nl, &(struct flow){ .to = ip }, 0, RTM_F_FIB_MATCH, ret, err);
+	return ask_route(nl, &(struct flow){ .to = ip }, 0, 0, RTM_F_FIB_MATCH, ret, err);
 }
 
-int rtnl_route_flow(struct netlink *nl, const struct flow *flow, uint32_t iif,
+int rtnl_route_flow(struct netlink *nl, const struct flow *flow, uint32_t iif, uint32_t mark,
 		    struct rtnl_route *ret, struct err *err)
 {
-	return ask_route(nl, flow, iif, 0, ret, err);
+	return ask_route(nl, flow, iif, mark, 0, ret, err);
 }
 
 /* ---- neighbours and forwarding entries */

@@ -406,6 +406,14 @@ static void note_chain(const struct report *report, struct nftrace_followed *fol
 		seen->met_ufw = true;
 }
 
+/* A packet that has arrived is routed once, and has an output device from then on. One from the
+ * host is routed again whenever its mark changes. */
+static void note_firewall_mark(const struct report *report, struct nftrace_followed *followed)
+{
+	if (!*followed->out || !*followed->packet_trace.in)
+		followed->mark = attr_be32(report->at[NFTA_TRACE_MARK], 0);
+}
+
 /* ---- following a marked packet to its verdict */
 
 /* Starts to follow a marked packet, unless an earlier one has already reached a verdict. The kernel
@@ -464,6 +472,7 @@ static void decode_report(struct nftrace *capture, const struct nlmsghdr *messag
 		return;
 	read_header(&report, &followed->last);
 	note_chain(&report, followed);
+	note_firewall_mark(&report, followed);
 	if (is_drop(&report))
 		note_drop(capture, &report, followed);
 	else if (role == NFT_CAPTURE_POSTROUTING || role == NFT_CAPTURE_INPUT)

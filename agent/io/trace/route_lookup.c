@@ -76,7 +76,7 @@ static enum route_lookup_state follow_route(struct netlink *nl, const struct rtn
 /* To route a forwarded packet, the kernel needs to know its input device. The flow does not specify
  * one, so we first look up the route back to the source, and assume that the packet arrives on that
  * route's device. */
-void route_lookup_check(const struct flow *flow, struct route_lookup *ret_onward,
+void route_lookup_check(const struct flow *flow, uint32_t mark, struct route_lookup *ret_onward,
 			struct route_lookup *ret_back)
 {
 	struct rtnl_route back = { 0 }, onward;
@@ -90,9 +90,9 @@ void route_lookup_check(const struct flow *flow, struct route_lookup *ret_onward
 				  ? ROUTE_LOOKUP_NO_ROUTE
 				  : follow_route(&nl, &back, &flow->from, ret_back);
 	forwarded = back.type == RTN_UNICAST;
-	if (forwarded && rtnl_route_flow(&nl, flow, back.oif, &onward, NULL) == 0)
+	if (forwarded && rtnl_route_flow(&nl, flow, back.oif, mark, &onward, NULL) == 0)
 		ret_onward->state = follow_route(&nl, &onward, &flow->to, ret_onward);
-	else if (rtnl_find_route(&nl, flow->to, &onward, NULL) < 0)
+	else if (rtnl_route_flow(&nl, flow, 0, mark, &onward, NULL) < 0)
 		ret_onward->state = ROUTE_LOOKUP_NO_ROUTE;
 	else
 		ret_onward->state = forwarded ? ROUTE_LOOKUP_REFUSED

@@ -35,6 +35,7 @@ struct nftrace_followed {
 	struct nftrace_header first, last;
 	/* The packet's output device at the last netfilter hook where it was seen. */
 	char out[IFNAME_LEN_MAX + 1];
+	uint32_t mark;  /* the firewall mark with which the kernel has routed the packet */
 	uint64_t chain; /* the ID of the network policy chain that dropped the packet, or 0 */
 	enum direction direction;
 };
@@ -77,9 +78,9 @@ void trace_print_rule(struct packet_trace *seen, const struct nlattr *expression
  * entry and the underlay route.
  */
 
-/* Checks the paths towards flow->to and towards flow->from. If the kernel cannot be queried about a
- * path, its state is ROUTE_LOOKUP_NONE. */
-void route_lookup_check(const struct flow *flow, struct route_lookup *ret_onward,
+/* Checks the paths towards flow->to, for a packet with this firewall mark, and towards flow->from.
+ * If the kernel cannot be queried about a path, its state is ROUTE_LOOKUP_NONE. */
+void route_lookup_check(const struct flow *flow, uint32_t mark, struct route_lookup *ret_onward,
 			struct route_lookup *ret_back);
 
 /* ---- a test packet (send_probe.c) */

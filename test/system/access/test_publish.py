@@ -6,7 +6,7 @@ import socket
 
 import pytest
 
-from wefttest import NotYet, access, dual, ebpf, firewalls, policies, traffic, wait_until
+from wefttest import NotYet, access, dual, ebpf, firewalls, policies, tracing, traffic, wait_until
 from wefttest.front import wait_seen
 from wefttest.layout import OUTSIDE, RANGE
 from wefttest.names import add_container
@@ -133,6 +133,16 @@ def test_source_is_checked_with_the_mark(rig):
     wait_leaves_by(rig, rig.n1)
     access.wait_source(rig.mail, nas, access.lan_address(rig.n1))
     rig.n1.weftctl("route", "remove", access.LAN)
+
+
+def test_trace_looks_routes_up_with_the_mark(rig):
+    words, datagrams = ["mail", OUTSIDE, "udp/445"], (rig.mail, OUTSIDE, 445)
+    _, text = tracing.trace_once(rig.n2, words, datagrams)
+    assert f"route to {OUTSIDE} by weft-vx" in text
+    rig.n2.ip(f"route add {rig.mail.address} dev eth0 table 6785")
+    report = tracing.trace(rig.n2, words, "dropped", datagrams)
+    rig.n2.ip(f"route del {rig.mail.address} table 6785")
+    tracing.assert_dropped_at(report, rig.n2, "rp_filter")
 
 
 @pytest.mark.slow

@@ -9,7 +9,7 @@ import time
 import pytest
 
 from wefttest import traffic, wait_until
-from wefttest.kube import admission, components, kubectl, networks, pods, weft
+from wefttest.kube import admission, chart, components, kubectl, networks, pods, weft
 from wefttest.kube.kubernetes import OUTSIDE, Kubernetes
 from wefttest.kube.pods import HOST_PORT, http, in_parallel, source_seen, try_http
 from wefttest.kube.workloads import NAMESPACE, Workloads
@@ -49,6 +49,18 @@ def clients(workloads):
     return list(workloads.clients.values())
 
 
+@pytest.fixture(scope="module")
+def shell(kube, network):
+    if network == "static":
+        pytest.skip("this network has no agent")
+    return chart.HelmShell(kube)
+
+
+def guide(words):
+    return (chart.block(words, "guides/publish.md").replace("via cloud", "via n1")
+            .replace("games", NAMESPACE))
+
+
 def ask_api_server(kube, workloads, path):
     """From a pod's network, by the API server's Service, with the pod's own token."""
     token = workloads.exec(workloads.one, "cat", admission.TOKEN)
@@ -70,46 +82,53 @@ def test_pods_ping_each_other(workloads):
     traffic.assert_all_answer([(a, b.address, b.name) for a, b in workloads.client_pairs()])
 
 
-def test_published_port_leads_to_labels(kube, workloads, network):
+def test_published_port_leads_to_labels(kube, workloads, shell):
     """The pod is on n2, and both nodes have kube-proxy's rules."""
-    if network == "static":
-        pytest.skip("this network has no agent")
-    manager = weft.agent_pods(kube)["n1"]
-    done = weft.weftctl(kube, "publish", "8443:8080", "app=one", "--namespace", NAMESPACE,
-                        "via", "n1", pod=manager)
-    assert done.returncode == 0 and workloads.one.name in done.stdout, done
+    said = shell.type(guide("kubectl weft publish").replace("25565", "8443:8080")
+                      .replace("app=minecraft", "app=one"))
+    assert workloads.one.name in said
     front, public = kube.nodes[0], "198.51.100.7"
     kube.outside.ip(f"addr add {public} dev lo")
     front.ip(f"route add {public} via {OUTSIDE}")
     assert public == pods.client_of(kube.outside.run(
         "curl", "-sS", "-m", 30, "--interface", public, f"http://{front.address}:8443/clientip"))
-    assert weft.weftctl(kube, "publish", "remove", "8443:8080", pod=manager).returncode == 0
+    shell.type("kubectl weft publish remove 8443:8080")
 
 
-def test_published_port_awaits_readiness(kube, workloads, network):
+def test_exit_is_removed_for_one_namespace(shell):
+    """The guide is for Docker here, and says that a namespace may take the network's place."""
+    def type_for(namespace, words):
+        command = guide(words).splitlines()[-1]
+        shell.type(command.replace("weftctl", "kubectl weft")
+                   .replace("--network shop", f"--namespace {namespace}"))
+    for namespace in "mail", "blog":
+        type_for(namespace, "weftctl route add default")
+    type_for("blog", "weftctl publish remove")
+    left = shell.type("kubectl weft route list")
+    assert "namespace/mail" in left and "namespace/blog" not in left
+    type_for("mail", "weftctl publish remove")
+
+
+def test_published_port_awaits_readiness(kube, workloads, shell):
     """The pod serves all the time, but is ready only while it has a file."""
-    if network == "static":
-        pytest.skip("this network has no agent")
-    manager, front = weft.agent_pods(kube)["n1"], kube.nodes[0]
+    front = kube.nodes[0]
     probe = {"exec": {"command": ["sh", "-c", "test -e /dev/shm/ready"]}, "periodSeconds": 1}
     workloads.kubectl("run", "late", "--image=weft.test/agnhost:1", "--overrides", json.dumps(
         {"spec": {"nodeName": "n2", "terminationGracePeriodSeconds": 1, "containers": [
             {"name": "it", "image": "weft.test/agnhost:1", "imagePullPolicy": "Never",
              "args": ["netexec", "--http-port=8080"], "readinessProbe": probe}]}}))
     workloads.kubectl("wait", "pod/late", "--for=jsonpath={.status.phase}=Running", "--timeout=5m")
-    weft.weftctl(kube, "publish", "8444:8080", "run=late", "--namespace", NAMESPACE, "via", "n1",
-                 pod=manager)
+    shell.type(f"kubectl weft publish 8444:8080 run=late -n {NAMESPACE} via n1")
 
     def wait_leads_to(words, curl_exit):
-        wait_until(lambda: words in weft.weftctl(kube, "publish", "list", pod=manager).stdout, 90,
-                   words)
+        wait_until(lambda: words in shell.type("kubectl weft publish list --node n1"), 90, words)
         wait_until(lambda: curl_exit == kube.outside.run(
             "curl", "-sm", 5, f"http://{front.address}:8444/", check=False).returncode, 90,
             f"curl's exit code {curl_exit}")
     wait_leads_to("late on n2: not ready", CURL_REFUSED)
     workloads.kubectl("exec", "late", "--", "sh", "-c", ": >/dev/shm/ready")
     wait_leads_to("late on n2\n", 0)
-    assert weft.weftctl(kube, "publish", "remove", "8444:8080", pod=manager).returncode == 0
+    shell.type("kubectl weft publish remove 8444:8080")
     workloads.kubectl("delete", "pod", "late")
 
 

@@ -112,10 +112,10 @@ def test_pods_move_to_that_interface_when_it_comes(kube, shell, app):
 
 
 def test_plugin_asks_the_leader_or_the_named_node(kube, shell):
-    for flag, name in (("", weft.leader(kube).name), ("--node n1", "n1"), ("--node=n2", "n2"),
-                       ("-n weft --node n1", "n1")):
+    for flag, name in (("", weft.leader(kube).name), ("--node n1", "n1"), ("--node=n2", "n2")):
         assert json.loads(shell.type(f"kubectl weft status -o json {flag}"))["name"] == name
     assert "n3" in shell.type("! kubectl weft status --node n3 2>&1")
+    assert "has no option --namespace" in shell.type("! kubectl weft -n weft status 2>&1")
 
 
 def test_plugin_writes_files_on_the_workstation(shell):

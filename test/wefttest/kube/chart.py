@@ -7,6 +7,7 @@ import json
 import os
 import re
 import subprocess
+import tempfile
 
 from wefttest import SOURCE
 from wefttest.kube import cache, conda
@@ -60,8 +61,7 @@ class HelmShell(Place):
     name = "an operator's shell"
 
     def __init__(self, kube, version=HELM_4):
-        self.home = kube.path(f"helm-{version}")
-        os.mkdir(self.home)
+        self.home = tempfile.mkdtemp(prefix=kube.path("shell-"))
         os.symlink(os.path.dirname(CHART), f"{self.home}/deploy")
         self.enter = ("nsenter", "-t", str(kube.control.init), "-n", "env", "-i", "-C",
                       self.home, f"HOME={self.home}",

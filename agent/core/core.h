@@ -14,7 +14,8 @@
 struct core;
 struct ledger;
 
-struct core *core_new(void);
+/* The codec is no setting, because the saved ledger is read before the settings arrive. */
+struct core *core_new(const struct rows_codec *codec);
 void core_free(struct core *core);
 /* Returns the i-th heap block that holds private keys, or NULL after the last one. The daemon locks
  * these blocks in memory to keep the keys out of swap. */

@@ -266,7 +266,7 @@ static int open_parts(struct agent *agent, struct err *err)
 		result = agent_ebpf_open(agent, err);
 	if (result == 0)
 		result = agent_reload_open(agent, err);
-	agent->core = core_new();
+	agent->core = core_new(&rows_codec);
 	for (size_t i = 0; (keys = core_key_block(agent->core, i)); i++)
 		agent_confine_lock_memory(agent, keys, malloc_usable_size(keys));
 	return result;

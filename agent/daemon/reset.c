@@ -122,7 +122,7 @@ static bool read_log(struct reset *reset, enum store_file file)
 	if (file_read(&reset->claim.state, store_name(file), STORE_FILE_BYTES_MAX, &content, NULL))
 		_exit(EXIT_SUCCESS);
 	agent_confine_decoder();
-	leader = ledger_writer_new(NULL);
+	leader = ledger_writer_new(NULL, &rows_codec);
 	wire_records_init(&reader, file, content);
 	while (wire_records_next(&reader, &record) == WIRE_RECORDS_ONE) {
 		if (record.type == RECORD_NODE)

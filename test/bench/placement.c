@@ -12,6 +12,7 @@
 #include "base/xalloc.h"
 #include "core/ledger/ledger.h"
 #include "core/route/private.h"
+#include "wire/peer/peer.h"
 
 enum { FIRST_GRANT = 2, ROUNDS = 4, EXPIRE_STEPS = 32 };
 
@@ -140,6 +141,7 @@ int main(int argc, char **argv)
 	assert(cluster.most > FIRST_GRANT && cluster.most <= OWN_BLOCKS_USUAL);
 	cluster.peers = xcalloc(cluster.n, sizeof(*cluster.peers));
 	prng_seed(&cluster.prng, 1);
+	cluster.ledger.codec = &rows_codec;
 	ledger_create(&cluster.ledger, &config);
 	for (uint32_t step = 0; step < (1 + ROUNDS) * cluster.n; step++) {
 		struct owner *peer =

@@ -452,7 +452,7 @@ void stage_start(struct stage *stage, uint32_t number)
 
 	settings.admission = admission_of(settings.uid);
 	write_name(settings.name, number);
-	stage->cores[number] = core_new();
+	stage->cores[number] = core_new(&rows_codec);
 	for (int file = 0; file < STORE_FILE_COUNT; file++)
 		recall_file(stage, number, (enum store_file)file);
 	step_core(stage, number, (struct event){ .type = EVENT_START, .start = &start });

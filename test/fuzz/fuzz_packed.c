@@ -5,6 +5,7 @@
 
 #include "core/ledger/ledger.h"
 #include "wire/disk/disk.h"
+#include "wire/peer/peer.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -12,7 +13,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	uLongf len = compressBound(size);
 	uint8_t *packed = arena_alloc(&arena, len);
 	struct ledger_receiver receiver = { 0 };
-	struct ledger ledger = { 0 };
+	struct ledger ledger = { &rows_codec };
 	struct load_request load;
 	struct feed whole;
 

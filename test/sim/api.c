@@ -11,6 +11,7 @@
 #include "core/private.h"
 #include "node.h"
 #include "tenants.h"
+#include "wire/peer/peer.h"
 
 enum { TICK_MS = 1000, LATE_MS = 3 * CALL_TIMEOUT_MS };
 
@@ -353,6 +354,7 @@ void api_call(struct world *world, const struct node *node, const struct store_c
 	api->n_calls[call->type]++;
 	flight->call = *call;
 	flight->answer = (struct call_answer){ .id = call->id, .result = CALL_DONE };
+	flight->value.codec = &rows_codec;
 	if (writes && !ledger_load_rows(&flight->value, 0, call->head.version, &call->rows))
 		world_violation(world, "records", "%s writes rows that cannot be read", node->name);
 	send_flight(world, node, task, writes ? api->write_ms : 0);

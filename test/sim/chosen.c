@@ -8,6 +8,7 @@
 #include "base/xalloc.h"
 #include "core/api/sign.h"
 #include "watch.h"
+#include "wire/peer/peer.h"
 
 enum { COOL_LEAST_MS = 27000 /* 30 s after RELEASE, less the jitter */ };
 
@@ -532,7 +533,7 @@ static struct ledger *keep_value(const struct ledger *ledger)
 {
 	struct ledger *copy = xcalloc(1, sizeof(*copy));
 
-	*copy = (struct ledger){ 0 };
+	*copy = (struct ledger){ &rows_codec };
 	ledger_copy(copy, ledger);
 	return copy;
 }

@@ -471,6 +471,12 @@ struct rows {
 	const struct block_change *blocks;
 };
 
+/* The encoder for rows, which wire/ supplies. The core needs it because the leader's signature
+ * covers the rows in the form in which they are sent. */
+struct rows_codec {
+	struct bytes (*encode)(const struct rows *rows, struct arena *arena);
+};
+
 /* An update to the ledger: the rows that have changed since version `after`, oldest change first.
  * If `want` is set, the message requests such an update instead. */
 struct feed {

@@ -16,6 +16,7 @@ void leader_init(struct leader_ctx *ctx, struct node_ctx *node, struct member_ct
 	ctx->out = &node->out;
 	ctx->settings = &node->settings;
 	ctx->view = &node->view;
+	ctx->store.value.codec = node->view.codec;
 	ctx->hooks = hooks;
 	ctx->top = top;
 }

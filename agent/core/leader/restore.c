@@ -58,7 +58,7 @@ static const char *why_not_restored(struct leader_ctx *ctx, const struct ledger 
 bool restore_requested(struct leader_ctx *ctx, const struct request *request)
 {
 	_cleanup_(receiver_done) struct ledger_receiver receiver = { 0 };
-	_cleanup_(ledger_done) struct ledger saved = { 0 };
+	_cleanup_(ledger_done) struct ledger saved = { .codec = ctx->view->codec };
 	const char *why_not;
 
 	(void)receiver_feed(&receiver, &saved, request->restore.saved);

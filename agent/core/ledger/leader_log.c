@@ -20,9 +20,10 @@
 
 enum { RECORD_BYTES = 64 << 10, ERASE_RETRY_MS = 60000 };
 
-void leader_log_init(struct leader_log *log)
+void leader_log_init(struct leader_log *log, const struct rows_codec *codec)
 {
 	*log = (struct leader_log){ .value = &log->own };
+	log->own.codec = log->parts.value.codec = codec;
 }
 
 void leader_log_done(struct leader_log *log)

@@ -61,6 +61,8 @@ enum {
 };
 
 struct ledger {
+	/* The owner sets this once. It survives ledger_done(), and a copy inherits it. */
+	const struct rows_codec *codec;
 	uint64_t version; /* 0: the ledger is empty */
 	struct hash root;
 	/* The first 8 bytes of the root hash. PING messages carry them so that agents can compare
@@ -351,7 +353,8 @@ struct ledger_writer_term {
 
 /* Creates a writer. `node_key` signs terms and promotions, and must outlive the writer. It may be
  * NULL if the writer is used only to read leader.log. */
-struct ledger_writer *ledger_writer_new(const struct sign_key *node_key);
+struct ledger_writer *ledger_writer_new(const struct sign_key *node_key,
+					const struct rows_codec *codec);
 void ledger_writer_free(struct ledger_writer *writer);
 
 /* Loads one record of leader.log. Call it for each, oldest first, before ledger_writer_start().

@@ -4,8 +4,8 @@
  * 4,096 leaves of a Merkle tree with three levels of 16 children. ledger.c marks the leaf of each
  * row that changes, and ledger_rehash() recomputes only the marked paths.
  *
- * All agents must compute the same root, so the order and encoding of the hashed fields are part of
- * the protocol.
+ * A row is hashed in the encoding in which it travels. No field can therefore reach another node
+ * without being signed, and a new field leaves the root as it is until somebody sets it.
  */
 #include "core/ledger/private.h"
 
@@ -18,7 +18,6 @@
 #include "core/api/sign.h"
 
 enum { FAN = 16, INNER = 1 + FAN + FAN * FAN, LEAVES = FAN * FAN * FAN };
-enum row_kind { ROW_CONFIG = 1, ROW_PEER, ROW_BLOCK };
 
 struct leaf_entry {
 	uint16_t leaf, position;
@@ -114,149 +113,53 @@ void merkle_drop_peer(struct ledger *ledger, uint16_t position)
 	VEC_REMOVE(tree->peers, tree->n, at);
 }
 
-/* ---- hashing the fields of each kind of row */
+/* ---- recomputing the marked leaves and the hashes above them */
 
 struct hasher {
+	const struct rows_codec *codec;
+	struct arena arena;
 	crypto_generichash_state state;
 	bool used;
 };
 
-static void hash_bytes(struct hasher *hash, const void *data, size_t len)
+/* `row` has a single row. Its length comes first, so that one row cannot pose as two. */
+static void hash_row(struct hasher *hash, struct rows row)
 {
+	struct bytes encoded = hash->codec->encode(&row, &hash->arena);
+	uint8_t len[8];
+	struct writer writer = writer_to(len, sizeof(len));
+
+	writer_be64(&writer, encoded.len);
+	(void)crypto_generichash_update(&hash->state, len, sizeof(len));
+	(void)crypto_generichash_update(&hash->state, encoded.data, encoded.len);
 	hash->used = true;
-	(void)crypto_generichash_update(&hash->state, data, len);
+	arena_reset(&hash->arena);
 }
-
-static void hash_u64(struct hasher *hash, uint64_t number)
-{
-	uint8_t bytes[8];
-	struct writer writer = writer_to(bytes, sizeof(bytes));
-
-	writer_be64(&writer, number);
-	hash_bytes(hash, bytes, sizeof(bytes));
-}
-
-static void hash_text(struct hasher *hash, const char *text)
-{
-	size_t len = strlen(text);
-
-	hash_u64(hash, len);
-	hash_bytes(hash, text, len);
-}
-
-static void hash_promotion(struct hasher *hash, const struct promotion *promotion)
-{
-	hash_bytes(hash, promotion->uid.b, sizeof(promotion->uid.b));
-	hash_bytes(hash, promotion->key.b, sizeof(promotion->key.b));
-	hash_u64(hash, promotion->since);
-	hash_u64(hash, promotion->until);
-	hash_bytes(hash, &promotion->sponsor, sizeof(promotion->sponsor));
-}
-
-static void hash_token(struct hasher *hash, const struct token *token)
-{
-	hash_bytes(hash, token->key.b, sizeof(token->key.b));
-	hash_u64(hash, token->made_in);
-	hash_u64(hash, token->expires_s);
-	hash_u64(hash, token->max_uses);
-	hash_u64(hash, token->n_uses);
-	hash_u64(hash, token->makes_manager);
-	hash_bytes(hash, token->maker.b, sizeof(token->maker.b));
-	hash_bytes(hash, token->terms.b, sizeof(token->terms.b));
-}
-
-static void hash_entry(struct hasher *hash, const struct access_entry *entry)
-{
-	hash_u64(hash, (uint64_t)entry->kind << 32 | entry->vni);
-	hash_text(hash, entry->scopes);
-	hash_u64(hash, entry->n_nodes);
-	hash_bytes(hash, entry->nodes, entry->n_nodes * sizeof(entry->nodes[0]));
-	hash_text(hash, entry->name);
-	hash_bytes(hash, &entry->key, sizeof(entry->key));
-	hash_u64(hash, entry->address);
-	hash_bytes(hash, &entry->prefix, sizeof(entry->prefix));
-}
-
-static void hash_config(struct hasher *hash, const struct ledger_config *config)
-{
-	hash_u64(hash, ROW_CONFIG);
-	hash_u64(hash, config->changed);
-	hash_u64(hash, config->number);
-	hash_bytes(hash, config->cluster.b, sizeof(config->cluster.b));
-	hash_bytes(hash, config->leader.b, sizeof(config->leader.b));
-	hash_u64(hash, config->term);
-	hash_bytes(hash, config->term_pk.b, sizeof(config->term_pk.b));
-	hash_u64(hash, (uint64_t)config->shared << 1 | config->ended);
-	hash_u64(hash, (uint64_t)config->flows << 32 | config->range.ip);
-	hash_u64(hash, (uint64_t)config->reclaim_after_s << 32 | config->range.len);
-	hash_u64(hash, (uint64_t)config->max_blocks << 32 | config->block_len);
-	hash_bytes(hash, config->ula48, sizeof(config->ula48));
-	hash_u64(hash, (uint64_t)config->reclaim_manual << 32 | config->encrypt);
-	hash_u64(hash, config->encrypt_in);
-	hash_u64(hash, config->policies_in);
-	hash_u64(hash, config->policies.len);
-	hash_bytes(hash, config->policies.data, config->policies.len);
-	hash_bytes(hash, &config->term_sponsor, sizeof(config->term_sponsor));
-	hash_u64(hash, config->n_promotions);
-	for (size_t i = 0; i < config->n_promotions; i++)
-		hash_promotion(hash, &config->promotions[i]);
-	hash_u64(hash, config->n_tokens);
-	for (size_t i = 0; i < config->n_tokens; i++)
-		hash_token(hash, &config->tokens[i]);
-	FOR_EACH_ENTRY (entry, config)
-		hash_entry(hash, entry);
-	if (config->flows_in)
-		hash_u64(hash, config->flows_in);
-}
-
-static void hash_peer(struct hasher *hash, const struct peer_row *row)
-{
-	hash_u64(hash, ROW_PEER);
-	hash_u64(hash, row->changed);
-	hash_bytes(hash, row->uid.b, sizeof(row->uid.b));
-	hash_text(hash, row->name);
-	hash_u64(hash, row->epoch);
-	hash_u64(hash, row->status);
-	hash_u64(hash, row->token);
-	hash_bytes(hash, row->sign_pk.b, sizeof(row->sign_pk.b));
-	hash_text(hash, row->node_ref);
-	hash_u64(hash, row->last_seq);
-	hash_u64(hash, row->endpoint.ip_len);
-	hash_bytes(hash, row->endpoint.ip, row->endpoint.ip_len);
-	hash_u64(hash, row->endpoint.port);
-}
-
-static void hash_block(struct hasher *hash, uint32_t block, const struct block_row *row)
-{
-	hash_u64(hash, ROW_BLOCK);
-	hash_u64(hash, row->changed);
-	hash_u64(hash, block);
-	hash_u64(hash, row->state);
-	hash_bytes(hash, row->owner.b, sizeof(row->owner.b));
-	hash_u64(hash, row->weak);
-	hash_u64(hash, row->evidence);
-	hash_u64(hash, row->minute);
-}
-
-/* ---- recomputing the marked leaves and the hashes above them */
 
 static struct hash hash_leaf(const struct ledger *ledger, uint32_t leaf)
 {
 	const struct merkle *tree = ledger->tree;
-	struct hasher hash = { .used = false };
+	struct hasher hash = { ledger->codec, .arena.limit = ARENA_UNLIMITED };
 	struct hash result = { 0 };
 
 	(void)crypto_generichash_init(&hash.state, NULL, 0, sizeof(result.b));
 	if (leaf == 0)
-		hash_config(&hash, &ledger->config);
-	for (uint32_t block = leaf; block < ledger->n_blocks; block += LEAVES)
-		if (ledger->blocks[block].changed > 0)
-			hash_block(&hash, block, &ledger->blocks[block]);
+		hash_row(&hash, (struct rows){ .config = &ledger->config });
+	for (uint32_t block = leaf; block < ledger->n_blocks; block += LEAVES) {
+		struct block_change change = { block, ledger->blocks[block] };
+
+		if (change.row.changed > 0)
+			hash_row(&hash, (struct rows){ .n_blocks = 1, .blocks = &change });
+	}
 	for (size_t i = find_entry(ledger, leaf, ""); i < tree->n && tree->peers[i].leaf == leaf;
-	     i++)
-		hash_peer(&hash, &ledger->peers[tree->peers[i].position]);
+	     i++) {
+		const struct peer_row *peer = &ledger->peers[tree->peers[i].position];
+
+		hash_row(&hash, (struct rows){ .n_peers = 1, .peers = peer });
+	}
 	if (hash.used)
 		(void)crypto_generichash_final(&hash.state, result.b, sizeof(result.b));
+	arena_done(&hash.arena);
 	return result;
 }
 
@@ -284,6 +187,7 @@ void ledger_rehash(struct ledger *ledger)
 {
 	if (!ledger->tree || !ledger->tree->marked[0])
 		return;
+	assert(ledger->codec);
 	rehash_node(ledger, 0);
 	ledger->root = ledger->tree->nodes[0];
 	for (size_t i = 0; i < sizeof(ledger->digest); i++)

@@ -186,7 +186,7 @@ struct leader_log {
 	bool rewrite;
 };
 
-void leader_log_init(struct leader_log *log);
+void leader_log_init(struct leader_log *log, const struct rows_codec *codec);
 void leader_log_done(struct leader_log *log);
 
 /* Loads one record of leader.log. Returns false if it contradicts the earlier ones. */

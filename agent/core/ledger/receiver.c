@@ -347,6 +347,7 @@ enum receiver_result receiver_feed(struct ledger_receiver *receiver, struct ledg
 	enum receiver_result result = RECEIVER_REFUSED;
 
 	assert(!feed->want);
+	receiver->held.codec = ledger->codec;
 	if (ledger->version == 0)
 		receiver->full = true;
 	if (numbers_are_valid(feed)) {

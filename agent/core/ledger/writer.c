@@ -48,14 +48,16 @@ static void move_writer(struct ledger_writer *writer, enum writer_state next)
 	STATE_MOVE(may_become, writer->state, next);
 }
 
-struct ledger_writer *ledger_writer_new(const struct sign_key *node_key)
+struct ledger_writer *ledger_writer_new(const struct sign_key *node_key,
+					const struct rows_codec *codec)
 {
 	struct ledger_writer *writer = xcalloc(1, sizeof(*writer));
 
 	writer->node_key = node_key;
 	writer->state = WRITER_STOPPED;
 	writer->not_before.ms = INT64_MIN;
-	leader_log_init(&writer->log);
+	writer->next.codec = codec;
+	leader_log_init(&writer->log, codec);
 	return writer;
 }
 

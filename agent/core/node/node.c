@@ -4,10 +4,11 @@
 
 #include "weft/net.h"
 
-void node_init(struct node_ctx *ctx)
+void node_init(struct node_ctx *ctx, const struct rows_codec *codec)
 {
 	out_init(&ctx->out);
-	ctx->writer = ledger_writer_new(&ctx->settings.sign_key);
+	ctx->view.codec = codec;
+	ctx->writer = ledger_writer_new(&ctx->settings.sign_key, codec);
 }
 
 void node_done(struct node_ctx *ctx)

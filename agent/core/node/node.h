@@ -179,7 +179,7 @@ struct node_ctx {
 	char trouble[TEXT_LEN_MAX + 1];
 };
 
-void node_init(struct node_ctx *ctx);
+void node_init(struct node_ctx *ctx, const struct rows_codec *codec);
 void node_done(struct node_ctx *ctx);
 
 /* Clears the error recorded for this state file, after a successful write to it. */

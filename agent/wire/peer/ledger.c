@@ -427,8 +427,8 @@ static bool decode_rows(struct pb_decoder *d, const void *pb, void *ours)
 }
 
 struct owners { /* A hash table of the owners listed so far, indexed by the start of the uid. */
-	uint32_t slots[2 * FEED_BLOCKS_MAX]; /* a position in `list` plus 1, or 0 if unused */
-	size_t n;
+	uint32_t *slots; /* a position in `list` plus 1, or 0 if unused */
+	size_t n_slots, n;
 	ProtobufCBinaryData *list;
 };
 
@@ -436,7 +436,7 @@ struct owners { /* A hash table of the owners listed so far, indexed by the star
  * Returns 0 for a block without an owner. */
 static uint32_t owner_ref(struct owners *owners, const struct uid *uid)
 {
-	size_t n_slots = ARRAY_SIZE(owners->slots), at;
+	size_t n_slots = owners->n_slots, at;
 	uint32_t hash;
 
 	if (uid_is_zero(uid))
@@ -452,11 +452,12 @@ static uint32_t owner_ref(struct owners *owners, const struct uid *uid)
 static Weft__Peer__BlockRows *encode_block_rows(const struct rows *rows, struct arena *arena)
 {
 	Weft__Peer__BlockRows *to = protobuf_encode_alloc(arena, 1, sizeof(*to));
-	struct owners *owners = protobuf_encode_alloc(arena, 1, sizeof(*owners));
 	size_t n = rows->n_blocks;
+	struct owners owners = { .n_slots = 2 * n };
 
 	weft__peer__block_rows__init(to);
-	owners->list = protobuf_encode_alloc(arena, n, sizeof(*owners->list));
+	owners.slots = protobuf_encode_alloc(arena, owners.n_slots, sizeof(*owners.slots));
+	owners.list = protobuf_encode_alloc(arena, n, sizeof(*owners.list));
 	to->n_block = to->n_owner_ref = to->n_state = to->n_weak = to->n_changed = n;
 	to->n_evidence = to->n_minute = n;
 	to->block = protobuf_encode_alloc(arena, n, sizeof(*to->block));
@@ -470,15 +471,15 @@ static Weft__Peer__BlockRows *encode_block_rows(const struct rows *rows, struct 
 		const struct block_change *change = &rows->blocks[i];
 
 		to->block[i] = change->block;
-		to->owner_ref[i] = owner_ref(owners, &change->row.owner);
+		to->owner_ref[i] = owner_ref(&owners, &change->row.owner);
 		to->state[i] = change->row.state;
 		to->weak[i] = change->row.weak;
 		to->evidence[i] = change->row.evidence;
 		to->minute[i] = change->row.minute;
 		to->changed[i] = change->row.changed;
 	}
-	to->n_owner = owners->n;
-	to->owner = owners->list;
+	to->n_owner = owners.n;
+	to->owner = owners.list;
 	return to;
 }
 
@@ -509,6 +510,13 @@ static bool is_empty_rows(const void *ours)
 
 const struct pb_table rows_table = { &weft__peer__rows__descriptor, FIELDS(rows_fields),
 				     decode_rows, encode_rows, .is_empty = is_empty_rows };
+
+static struct bytes pack_rows(const struct rows *rows, struct arena *arena)
+{
+	return pb_encode(&rows_table, rows, arena);
+}
+
+const struct rows_codec rows_codec = { pack_rows };
 
 #define FEED Weft__Peer__Feed, struct feed
 static const struct pb_field feed_fields[] = {

@@ -311,6 +311,8 @@ struct bytes peer_encode(const struct message *message, struct arena *arena);
  * through its settings. */
 extern const struct member_codec member_codec;
 extern const struct query_codec query_codec;
+/* The core signs the ledger's rows in encoded form too, and receives this table in core_new(). */
+extern const struct rows_codec rows_codec;
 
 /* These tables tell pb.h how to encode and decode the messages that carry or change the ledger.
  * They are defined in ledger.c. One message holds at most FEED_PEERS_MAX nodes and FEED_BLOCKS_MAX

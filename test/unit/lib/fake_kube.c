@@ -62,6 +62,7 @@ enum call_result api_write(struct call_answer *object, const struct store_call *
 		return CALL_DONE;
 	object->head = call->head;
 	ledger_done(&api.value);
+	api.value.codec = &rows_codec;
 	REQUIRE(ledger_load_rows(&api.value, 0, call->head.version, &call->rows));
 	arena_reset(&api.arena);
 	ledger_all_rows(&api.value, &api.arena, &object->rows);

@@ -215,7 +215,7 @@ void harness_init(struct harness *h)
 {
 	*h = (struct harness){ .now = { .ms = 5000 }, .ledger = ledger_of(20) };
 	h->sent = xcalloc(256, sizeof(*h->sent));
-	h->core = core_new();
+	h->core = core_new(&rows_codec);
 	arena_init(&h->saved_arena, ARENA_UNLIMITED);
 	h->settings = (struct config){
 		.uid = uid_of(SELF),
@@ -309,7 +309,7 @@ void harness_restart(struct harness *h)
 	struct harness *dead = xmemdup(h, sizeof(*h));
 
 	harness_stop(dead);
-	h->core = core_new();
+	h->core = core_new(&rows_codec);
 	h->settings.incarnation++;
 	h->settings.nonce++;
 	harness_clear(h);

@@ -65,7 +65,7 @@ struct leader_host *host_new(struct disk *disk)
 	struct leader_host *host = calloc(1, sizeof(*host));
 
 	REQUIRE(host);
-	host->leader = ledger_writer_new(NULL);
+	host->leader = ledger_writer_new(NULL, &rows_codec);
 	host->disk = disk;
 	out_init(&host->out);
 	host_step(host);

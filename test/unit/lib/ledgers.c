@@ -65,7 +65,7 @@ struct ledger ledger_of(uint8_t len)
 	struct ledger_config config = config_of(len);
 	struct ledger ledger;
 
-	ledger = (struct ledger){ 0 };
+	ledger = (struct ledger){ &rows_codec };
 	ledger_create(&ledger, &config);
 	sign_as_leader(&ledger);
 	return ledger;

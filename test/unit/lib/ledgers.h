@@ -7,6 +7,7 @@
 #include "lib/check.h"
 #include "core/api/sign.h"
 #include "core/ledger/ledger.h"
+#include "wire/peer/peer.h"
 
 struct uid uid_of(unsigned number);
 struct sign_key sign_key_of(unsigned number);

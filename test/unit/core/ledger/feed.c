@@ -102,7 +102,7 @@ TEST(one_version_is_never_split)
 	struct feed feed;
 
 	arena_init(&arena, ARENA_UNLIMITED);
-	view = (struct ledger){ 0 };
+	view = (struct ledger){ &rows_codec };
 	receiver = (struct ledger_receiver){ 0 };
 	must_apply(&ledger, attach_of(1, "node-a"));
 	must_apply(&ledger, acquire_of(1, 1, 16));
@@ -223,6 +223,7 @@ static void turn(struct net *net, uint64_t *digests)
 static void net_init(struct net *net, uint64_t seed)
 {
 	memset(net, 0, sizeof(*net));
+	net->view.codec = &rows_codec;
 	prng_seed(&net->prng, seed ^ 0x5eed);
 	history_init(&net->history, seed, 20);
 	arena_init(&net->arena, ARENA_UNLIMITED);
@@ -293,7 +294,7 @@ TEST(a_broken_transfer_resumes)
 	arena_init(&arena, ARENA_UNLIMITED);
 	history_init(&history, 9, 18);
 	history_run(&history, 400);
-	view = (struct ledger){ 0 };
+	view = (struct ledger){ &rows_codec };
 	receiver = (struct ledger_receiver){ 0 };
 	for (int i = 0; i < 3; i++) {
 		feed = next(&history.ledger, receiver_wants(&receiver, &view), 500, &arena);

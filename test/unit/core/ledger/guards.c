@@ -51,7 +51,7 @@ TEST(a_log_only_goes_forward)
 	for (size_t i = 0; i < ARRAY_SIZE(bad); i++) {
 		struct leader_log log;
 
-		leader_log_init(&log);
+		leader_log_init(&log, &rows_codec);
 		CHECK(i == 0 || leader_log_read(&log, &good));
 		CHECK(!leader_log_read(&log, &bad[i]));
 		leader_log_done(&log);

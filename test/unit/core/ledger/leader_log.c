@@ -137,7 +137,7 @@ static int64_t version_in(const uint8_t *data, size_t len, const struct committe
 	struct record record;
 	uint64_t version;
 
-	leader_log_init(&log);
+	leader_log_init(&log, &rows_codec);
 	wire_records_init(&reader, STORE_LEADER, (struct bytes){ data, len });
 	while ((result = wire_records_next(&reader, &record)) == WIRE_RECORDS_ONE)
 		CHECK(leader_log_read(&log, &record.leader));
@@ -275,8 +275,8 @@ TEST(a_full_value_begins_with_its_config)
 	config.changed = ++ledger.version;
 	ledger_put_config(&ledger, &config);
 	ledger_rehash(&ledger);
-	leader_log_init(&from);
-	leader_log_init(&to);
+	leader_log_init(&from, &rows_codec);
+	leader_log_init(&to, &rows_codec);
 	out_init(&out);
 	leader_log_write(&from, &ledger, 1, &out);
 	REQUIRE(out.actions.n == 1);

@@ -121,92 +121,6 @@ TEST(rows_that_change_uid_are_found)
 	ledger_done(&ledger);
 }
 
-static uint64_t digest_and_done(struct ledger *ledger)
-{
-	uint64_t digest;
-
-	ledger_rehash(ledger);
-	digest = ledger->digest;
-	ledger_done(ledger);
-	return digest;
-}
-
-static uint64_t digest_of_peer(const struct peer_row *row)
-{
-	struct ledger ledger = ledger_of(20);
-
-	ledger_put_peer(&ledger, row);
-	return digest_and_done(&ledger);
-}
-
-static uint64_t digest_of_block(uint32_t block, const struct block_row *row)
-{
-	struct ledger ledger = ledger_of(12);
-
-	ledger_put_block(&ledger, block, row);
-	return digest_and_done(&ledger);
-}
-
-static uint64_t digest_of_config(const struct ledger_config *config)
-{
-	struct ledger ledger = { 0 };
-
-	ledger_put_config(&ledger, config);
-	return digest_and_done(&ledger);
-}
-
-/* Every field counts: a copy that lost one would otherwise be believed. */
-TEST(every_field_is_in_the_digest)
-{
-	struct peer_row base = row_of(1, 1), row;
-	struct block_row block = { .state = BLOCK_OWNED, .owner = uid_of(1), .changed = 1 }, other;
-	struct ledger_config config = config_of(12), next;
-	uint64_t hash = digest_of_peer(&base), block_hash = digest_of_block(3, &block);
-	uint64_t config_hash = digest_of_config(&config);
-
-#define PEER_WITH(change) (row = base, row.change, CHECK(digest_of_peer(&row) != hash))
-	PEER_WITH(uid.b[15] ^= 1);
-	PEER_WITH(name = "other");
-	PEER_WITH(sign_pk.b[31]++);
-	PEER_WITH(epoch++);
-	PEER_WITH(status = PEER_LEFT);
-	PEER_WITH(node_ref = "x");
-	PEER_WITH(last_seq++);
-	PEER_WITH(changed++);
-	PEER_WITH(endpoint.ip_len = 4);
-	PEER_WITH(endpoint.port++);
-#undef PEER_WITH
-#define BLOCK_WITH(change) \
-	(other = block, other.change, CHECK(digest_of_block(3, &other) != block_hash))
-	BLOCK_WITH(state = BLOCK_HELD);
-	BLOCK_WITH(owner.b[0] ^= 1);
-	BLOCK_WITH(weak = true);
-	BLOCK_WITH(changed++);
-#undef BLOCK_WITH
-	CHECK(digest_of_block(4, &block) != block_hash);
-	CHECK(digest_of_block(3 + 4096, &block) != digest_of_block(3 + 8192, &block));
-#define CONFIG_WITH(change) \
-	(next = config, next.change, CHECK(digest_of_config(&next) != config_hash))
-	CONFIG_WITH(term++);
-	CONFIG_WITH(term_pk.b[31]++);
-	CONFIG_WITH(ended = true);
-	CONFIG_WITH(number++);
-	CONFIG_WITH(cluster.b[0] ^= 1);
-	CONFIG_WITH(leader.b[0] ^= 1);
-	CONFIG_WITH(range.ip++);
-	CONFIG_WITH(range.len++);
-	CONFIG_WITH(block_len--);
-	CONFIG_WITH(ula48[5]++);
-	CONFIG_WITH(max_blocks++);
-	CONFIG_WITH(reclaim_manual++);
-	CONFIG_WITH(encrypt++);
-	CONFIG_WITH(encrypt_in++);
-	CONFIG_WITH(policies_in++);
-	CONFIG_WITH(policies = bytes_of("p"));
-	CONFIG_WITH(changed++);
-#undef CONFIG_WITH
-}
-
 /* A copy is its own: what happens to one does not show in the other, also when memory is used
  * again for a ledger of another size. */
 TEST(copies_are_independent)
@@ -265,18 +179,21 @@ TEST(a_mac_is_in_one_row)
 	ledger_done(&ledger);
 }
 
-/* The number is from a second implementation, in Python. It changes only with the protocol. */
+/* The number is from a second implementation, in Python with Google's protoc. It changes only with
+ * the protocol, and must not depend on the version of protobuf-c. */
 TEST(the_layout_of_the_root_is_fixed)
 {
 	struct ledger_config config = { .term = 7, .range = { 0x0a200000, 12 }, .block_len = 26 };
 	struct peer_row row = {
 		.name = "a", .node_ref = "bc", .epoch = 4, .status = PEER_ATTACHED, .changed = 3
 	};
-	struct ledger ledger = { 0 };
+	struct ledger ledger = { &rows_codec };
 
 	ledger_create(&ledger, &config);
 	ledger_put_block(&ledger, 4101,
 			 &(struct block_row){ .state = BLOCK_COOLING, .changed = 2 });
 	ledger_put_peer(&ledger, &row);
-	CHECK_UINT(digest_and_done(&ledger), UINT64_C(0xf076ddba54e857f4));
+	ledger_rehash(&ledger);
+	CHECK_UINT(ledger.digest, UINT64_C(0x3d2244d9b75c52af));
+	ledger_done(&ledger);
 }

@@ -38,7 +38,7 @@ static void scene_init(struct scene *scene, unsigned view_versions, unsigned ver
 	memset(scene, 0, sizeof(*scene));
 	arena_init(&scene->arena, ARENA_UNLIMITED);
 	history_init(&scene->history, 77, 20);
-	scene->view = (struct ledger){ 0 };
+	scene->view = (struct ledger){ &rows_codec };
 	if (view_versions > 0) {
 		history_run(&scene->history, view_versions);
 		ledger_copy(&scene->view, &scene->history.ledger);

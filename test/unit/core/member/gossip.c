@@ -117,7 +117,7 @@ TEST(a_transfer_under_way_does_not_change_the_cluster)
 
 	between_two(&h, &a, &b);
 	config.cluster.b[0] = 0xc2;
-	other = (struct ledger){ 0 };
+	other = (struct ledger){ &rows_codec };
 	ledger_create(&other, &config);
 	must_apply(&other, attach_of(2, "node-2"));
 	must_apply(&other, attach_of(3, "node-3"));

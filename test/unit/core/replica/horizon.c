@@ -52,6 +52,8 @@ TEST(all_copies_drop_the_same_rows)
 
 	for (unsigned number = 1; number <= 40; number++)
 		join(&ledger, number);
+	for (size_t i = 0; i < COPIES; i++)
+		copies[i].codec = &rows_codec;
 	ledger_copy(&copies[FAR_BEHIND], &ledger);
 	for (unsigned number = 2; number <= 40; number += 2)
 		leave(&ledger, number);
@@ -95,7 +97,7 @@ TEST(all_copies_drop_the_same_rows)
 
 TEST(a_slow_copy_is_no_forgery)
 {
-	struct ledger ledger = ledger_of(20), copy = { 0 };
+	struct ledger ledger = ledger_of(20), copy = { &rows_codec };
 	struct ledger_receiver receiver = { 0 };
 
 	join(&ledger, 2);

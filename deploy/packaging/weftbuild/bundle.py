@@ -18,7 +18,6 @@ PROGRAMS = ("sbin/weftd", "sbin/weft-helper", "sbin/weft-fast", "sbin/weft-etcd"
             "sbin/weft-docker", "sbin/weft-dns", "libexec/netavark/weft")
 MOVES = (  # (path in the Debian package, path in the bundle), moved in this order
     ("usr/lib/NetworkManager/conf.d/weft.conf", f"{OWN}/NetworkManager.conf"),
-    ("etc/weft/weftd.conf", f"{OWN}/weftd.conf"),
     ("lib/systemd", "lib/systemd"),
     ("usr/lib/sysusers.d", "lib/sysusers.d"),
     ("usr/bin", "bin"),

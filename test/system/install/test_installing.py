@@ -22,7 +22,7 @@ from wefttest.install.person import (
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.story, pytest.mark.time_limit(900)]
 
 PAGE = "docs/install/other-linux.md"
-PACKAGE = "apt install -o Dpkg::Options::=--force-confold ./weft.deb"
+PACKAGE = "apt install ./weft.deb"
 UNINSTALL = "/usr/local/lib/weft/uninstall"
 # $1 a pod's address, $2 busybox, $3 a token.
 # Its /usr/local is too small at first. Its peer has a name, and NSS modules that are not there.

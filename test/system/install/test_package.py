@@ -12,12 +12,14 @@ pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.story, pytest.mark
 
 CONF, PURGE_PROGRAM = "/etc/weft/weftd.conf", "/usr/libexec/weft-purge"
 DROP_INS = "/etc/systemd/system/weftd.service.d"
-INSTALL = "apt install -o Dpkg::Options::=--force-confold ./weft.deb"
-# The same programs under a higher version, each with one more byte.
+# The machines inherit this host's dpkg.cfg, which may answer dpkg's questions for us.
+INSTALL = "apt install -o Dpkg::Options::=--refuse-confold,confnew,confdef ./weft.deb"
+# The same programs under a higher version, each with one more byte, and other sample settings.
 REPACK = """
 dpkg-deb --raw-extract weft.deb next
 sed -i 's/^Version: .*/&+1/' next/DEBIAN/control
 for file in sbin/weftd sbin/weft-docker libexec/cni/weft; do echo >>next/usr/$file; done
+echo '# New in this version.' >>"$(find next -name weftd.conf)"
 rm next/DEBIAN/md5sums
 dpkg-deb -Znone --build next weft.deb
 rm -r next
@@ -94,9 +96,12 @@ def test_files_are_where_runtimes_and_firewalls_look(machines):
 
 
 def test_upgrade_replaces_all_running_programs(machines, pods):
+    """`init` and `join` have written to the settings, and nobody is there to answer dpkg."""
     with lossless(pods):
         for machine in machines:
-            machine.type(f"{AS_DOCKER}\n{REPACK}\n{INSTALL}")
+            settings = machine.run("cat", CONF)
+            machine.type(f"{AS_DOCKER}\n{REPACK}\n{INSTALL} </dev/null")
+            assert machine.run("cat", CONF) == settings
             assert machine.unit("weft-fast", "ActiveState") == "active"
             wait_ready([machine], links=1)
             machine.type(AS_DOCKER)

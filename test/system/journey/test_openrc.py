@@ -76,8 +76,7 @@ def test_upgrade_restarts_all_programs(hosts):
 def test_change_to_the_package(hosts):
     hosts[0].type("/usr/local/lib/weft/uninstall")
     wait_ended(hosts[0])
-    hosts[0].type(steps.guide(INSTALL, "apt install").replace(
-        "install", "install -o Dpkg::Options::=--force-confold"))
+    hosts[0].type(steps.guide(INSTALL, "apt install"))
     assert_all_works(hosts)
 
 

@@ -36,7 +36,10 @@
 #include "weft/paths.h"
 #include "wire/disk/disk.h"
 
-enum { WATCH_S = 2 };
+enum {
+	WATCH_S = 2,
+	EXIT_NEEDED = 3, /* other nodes need this node's ledger; see weftd(8) */
+};
 
 /* The files to remove, in order. The identity file, which holds the node's key, comes first, so
  * that even an interrupted reset cannot leave the node able to use its old identity. */
@@ -68,8 +71,9 @@ bool agent_reset_knows_file(const char *name)
 /* This node's role in its cluster. The struct is in shared memory, where the sandboxed child
  * process that decodes the logs fills it in. */
 struct role {
-	size_t n_blocks;  /* blocks that the ledger may still reserve for this node */
-	size_t n_orphans; /* how many other nodes depend on the ledger that this node stores */
+	size_t n_blocks;   /* blocks that the ledger may still reserve for this node */
+	size_t n_orphans;  /* how many other nodes depend on the ledger that this node stores */
+	size_t n_managers; /* according to that ledger */
 	int kept_ledger;
 };
 
@@ -133,6 +137,7 @@ static bool read_log(struct reset *reset, enum store_file file)
 			(void)ledger_writer_load(leader, &record.leader);
 	}
 	reset->role->n_orphans += count_others(ledger_writer_value(leader));
+	reset->role->n_managers = managers_count(&ledger_writer_value(leader)->config);
 	reset->role->kept_ledger |= ledger_writer_value(leader)->version > 0;
 	_exit(EXIT_SUCCESS);
 }
@@ -316,6 +321,9 @@ static int claim_and_leave(struct reset *reset, const struct setup *ours, struct
 
 	if (result < 0 || !has_others || reset->options->reset == RESET_FORCE)
 		return result;
+	/* The only manager cannot leave, so do not disconnect its pods in order to try. */
+	if (reset->role->n_managers == 1)
+		return 0;
 	if (read_agent_setup(ours, &arena, &setup))
 		result = leave_cluster(reset, &setup, err);
 	setup_done(&setup);
@@ -399,7 +407,9 @@ int agent_reset(const struct setup *setup, struct log *log)
 		log_line(reset.log, LOG_ERR, "%s -> %s", ERR_TEXT(&err),
 			 err.code == EWOULDBLOCK ? "stop it first; nothing was removed"
 						 : "nothing was removed");
-	} else if (!is_needed(&reset)) {
+	} else if (is_needed(&reset)) {
+		code = EXIT_NEEDED;
+	} else {
 		remove_all(&reset);
 		conclude(&reset);
 		code = reset.failed ? EXIT_FAILURE : EXIT_SUCCESS;

@@ -52,6 +52,9 @@ reloads the settings, like *weftctl reload*, and never stops the agent.
 *2*
 	A flag or variable is invalid.
 
+*3*
+	*--reset* was refused, because other nodes need this node's ledger.
+
 *78*
 	This machine has no identity key. Run *weftctl init* or *weftctl join*.
 

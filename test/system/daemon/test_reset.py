@@ -183,7 +183,7 @@ def test_only_leader_of_a_needed_ledger_is_not_reset(cluster, screen):
     n1 = cluster.nodes[0]
     n1.agent.stop()
     before = n1.state(), files(n1)
-    screen(as_screen(reset(n1, code=1)))
+    screen(as_screen(reset(n1, code=3)))
     assert (n1.state(), files(n1)) == before
 
 

@@ -132,6 +132,13 @@ def test_purge_of_the_tarball_without_a_reset(machines, manual, pods):
                          f"test -s {SECRET}\nweft-tarball/install")
 
 
+def test_purge_of_the_only_manager_is_refused_and_changes_nothing(machines, manual, pods):
+    m1, _ = machines
+    with lossless(pods):
+        assert "nothing was removed" in refusal(m1, manual.take(PAGE, UNINSTALL))
+        assert_runs(m1, "/usr/local/sbin/weftd")
+
+
 def test_from_source_to_the_package_and_back(machines, deb, pods):
     _, m2 = machines
     with lossless(pods):

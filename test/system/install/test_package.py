@@ -6,7 +6,7 @@ in a chroot, on a node of Kubernetes, and long after its libraries have gone."""
 import pytest
 
 from wefttest.install import boot
-from wefttest.install.person import SECRET, lossless, plug_in, traces, wait_ready
+from wefttest.install.person import READY_S, SECRET, lossless, plug_in, traces, wait_ready
 
 pytestmark = [pytest.mark.root, pytest.mark.slow, pytest.mark.story, pytest.mark.time_limit(900)]
 
@@ -152,9 +152,40 @@ def test_purge_spares_a_node_of_kubernetes(machines, pods):
         wait_ready([m2], links=1)
 
 
+def assert_purge_keeps_the_ledger(leader):
+    said = leader.type("apt purge weft 2>&1; ip netns del pod")
+    assert "install the package again" in said and "start weftd" not in said
+    assert leader.run("dpkg", "--status", "weft", check=False).returncode == 1
+    assert traces(leader) == ["/etc/weft", "/var/lib/weft"]
+
+
+def assert_installation_brings_it_back(leader, other_pod):
+    leader.type(INSTALL)
+    wait_ready([leader], links=1)
+    assert leader.weftctl_json("status", "--wait", "60")["is_leader"]
+    leader.add_pod("pod").run("ping", "-c", "1", "-w", READY_S, other_pod.address)
+
+
+def test_purge_of_the_only_manager_finishes_and_keeps_the_ledger(machines, pods):
+    """The settings name the directory of the ledger, so a forced reset must not read them."""
+    m1, _ = machines
+    m1.type(f"echo WEFT_STATE=/var/lib/weft >>{CONF}")
+    assert_purge_keeps_the_ledger(m1)
+    assert_installation_brings_it_back(m1, pods[1])
+
+
+def test_purge_keeps_the_ledger_while_the_other_manager_is_down(machines, pods):
+    m1, m2 = machines
+    m1.type("weftctl promote m2")
+    m2.type("systemctl stop weftd")
+    assert_purge_keeps_the_ledger(m1)
+    m2.type("systemctl start weftd")
+    assert_installation_brings_it_back(m1, pods[1])
+
+
 def test_purged_leader_hands_the_ledger_over(machines):
     m1, m2 = machines
-    m1.type("weftctl promote m2; apt purge weft")
+    m1.type("apt purge weft")
     assert m2.weftctl_json("status", "--wait", "60")["is_leader"]
     assert traces(m1) == []
 

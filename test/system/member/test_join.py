@@ -226,9 +226,16 @@ class TestWithLastingToken:
             assert n1.agent.status()["members"] == 1
 
     def test_reset_of_the_leader_hands_the_ledger_over(self, cluster):
+        """Until there is another manager, the reset is refused before it disconnects a pod."""
         n1, n2 = cluster.nodes
         n2.enrol("join", n1.address, TOKEN_FILE)
         assert "weftctl promote" in n1.weftctl_refusal("leave", "--yes")
+        n1.add_pod("stays")
+        n1.agent.stop()
+        links = n1.weft_links()
+        refused = n1.run("weftd", "--reset", "--conf", CONF, check=False)
+        assert n1.weft_links() == links and refused.returncode == 3
+        n1.agent.restart("--conf", CONF)
         n1.weftctl("promote", "n2")
         reset(n1)
         assert n2.agent.status()["is_leader"]

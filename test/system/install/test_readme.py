@@ -29,6 +29,7 @@ NOT_TYPED = {  # how the block begins, and why not
     "deploy/try": "harness/test_try.py does",
     "test/run": "it runs this test",
     "docker": "journey/test_first_day.py does",
+    "DOCKER_BUILDKIT=1 docker build": "package/test_container.py does",
     "curl": "release/test_machines.py does",
     "podman network": "likewise",
     "podman": "these machines have no registry to get a base image from",

@@ -278,12 +278,13 @@ static enum answer_step reply_addresses(const struct lookup *l, struct reader ro
 }
 
 /* The names on a container's bridge come first. Its `db` must remain its own when another
- * application brings a `db` to the Weft network. Only Docker knows all containers on a bridge. */
+ * application brings a `db` to the Weft network. Only Docker knows all containers on a bridge, and
+ * their IPv6 addresses there. */
 static enum answer_step reply_beside_bridge(struct lookup *l, struct reader rows)
 {
 	l->is_on_bridge = shares_bridge(l, rows);
 	(void)reply_addresses(l, rows);
-	return l->is_on_bridge ? ANSWER_REPLY : ANSWER_ASK_BRIDGE;
+	return l->is_on_bridge && l->question.type != ns_t_aaaa ? ANSWER_REPLY : ANSWER_ASK_BRIDGE;
 }
 
 static enum answer_step reply_reverse(const struct lookup *l, const struct ip *ip)

@@ -70,6 +70,15 @@ def test_one_added_network_changes_nothing_else(cluster, home):
     assert cluster[1].type(f"{check}/hostname").endswith("\napp\n")
 
 
+def test_neighbour_on_both_networks_keeps_its_ipv6_address(home):
+    """Weft knows the name `web` by now, because the other host has found it."""
+    web, = home.json("docker", "inspect", "mail-web-1")
+    address = web["NetworkSettings"]["Networks"]["mail_default"]["GlobalIPv6Address"]
+    said = home.type("""docker run --rm --network container:mail-web-1 busybox \
+                            busybox nslookup -type=aaaa web.""", check=False).stdout
+    assert address and address in said.split()
+
+
 def test_weft_gets_the_ports_from_an_internal_bridge(home):
     services = file_of(PAGE, "services:").partition("\nnetworks:")[0]
     apply(home, services + "\n" + file_of(PAGE, "networks:\n  default: {internal"))

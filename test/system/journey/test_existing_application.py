@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Follows docs/guides/existing-application.md with a Compose file that, like mailcow's, has a
-subnet, a fixed address and IPv6. Its nginx looks the backend up only once."""
+subnet, a fixed address and IPv6. Its nginx looks the backend up only once. A second file, like
+Gitea's, has a network of its own, and gets a port of another node."""
 
 import json
 import pathlib
@@ -14,12 +15,38 @@ from wefttest.runtimes.plugins import fetch
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.time_limit(900)]
 
-PAGE = "docs/guides/existing-application.md"
+PAGE, TUTORIAL = "docs/guides/existing-application.md", "docs/tutorials/public.md"
 FIXED = "172.30.0.200"
 NETWORK = {"enable_ipv6": True,
            "ipam": {"config": [{"subnet": "172.30.0.0/24"}, {"subnet": "fd00:30::/64"}]}}
 NGINX = """daemon off; events {}
            http { server { listen 80; listen [::]:80; location / { proxy_pass http://app; } } }"""
+
+# The shape of the file in Gitea's manual. A page comes only if `server` reaches `db` by name.
+GITEA = """
+networks:
+  gitea:
+    external: false
+services:
+  server:
+    image: busybox
+    command: [sh, -c, "until wget db/hostname; do :; done; httpd -f -p 3000"]
+    container_name: gitea
+    stop_grace_period: 0s
+    networks:
+      - gitea
+    ports:
+      - "3000:3000"
+    depends_on:
+      - db
+  db:
+    image: busybox
+    command: httpd -f -h /etc
+    hostname: db
+    stop_grace_period: 0s
+    networks:
+      - gitea
+"""
 
 
 def write_application(host, network=NETWORK, address=FIXED):
@@ -33,7 +60,7 @@ def write_application(host, network=NETWORK, address=FIXED):
 
 
 def apply(host, override, check=True):
-    host.type("cd mail; docker compose down")
+    host.type(f"cd mail; {steps.guide(PAGE, 'docker compose down')}")
     host.write("mail/compose.override.yaml", override)
     return host.type(f"cd mail; {steps.guide(PAGE, 'docker compose up')}", check=check)
 
@@ -80,8 +107,7 @@ def test_neighbour_on_both_networks_keeps_its_ipv6_address(home):
 
 
 def test_weft_gets_the_ports_from_an_internal_bridge(home):
-    services = file_of(PAGE, "services:").partition("\nnetworks:")[0]
-    apply(home, services + "\n" + file_of(PAGE, "networks:\n  default: {internal"))
+    apply(home, file_of(PAGE, "networks:\n  default: {internal"))
     wait_visited(home)
     assert "8080:80/tcp" in home.type("weftctl names")
     assert FIXED in home.type("docker exec mail-app-1 busybox hostname -i")
@@ -113,3 +139,33 @@ def test_undo(home):
     home.type("cd mail; docker compose up -d")
     wait_visited(home)
     assert "mail" not in home.type("weftctl names")
+
+
+def wait_gitea(host, port):
+    wait_until(lambda: fetch(host.cable.lan, steps.address_of(host), port) == "db", 60,
+               f"a page from port {port} of {host.name}")
+
+
+def test_one_network_is_added_to_a_file_with_its_own(cluster, home):
+    override = file_of(PAGE, "services:").replace("default, ", "").replace("web", "server")
+    home.write("git/docker-compose.yml", GITEA)
+    home.write("git/compose.override.yaml", override)
+    home.type(f"cd git; {steps.guide(PAGE, 'docker compose up')}")
+    wait_gitea(home, 3000)
+    visit = steps.guide(PAGE, "docker network create").splitlines()[1]
+    assert cluster[1].type(visit.replace("//web", "//server:3000/hostname")) == "db\n"
+
+
+@pytest.mark.parametrize("page", [PAGE, TUTORIAL], ids=["guide", "tutorial"])
+def test_file_with_its_own_network_gets_a_port_of_another_node(cluster, home, page):
+    """The tutorial leaves it to its reader to fill in the names and the port."""
+    front = cluster[1]
+    home.type(f"cd git; {steps.guide(PAGE, 'docker compose down')}")
+    home.write("git/compose.override.yaml", file_of(page, "networks:\n  default: {driver"))
+    home.type(f"cd git; {steps.guide(PAGE, 'docker compose up')}")
+    publish = steps.guide(page, "weftctl publish 80").replace("cloud", front.name)
+    home.type(publish.replace("80,443 web", "80:3000 server").replace("site", "git_gitea"))
+    wait_gitea(front, 80)
+    wait_gitea(home, 3000)
+    steps.wait_all_is_well(cluster)
+    home.type("weftctl publish remove 80")

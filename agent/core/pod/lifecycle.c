@@ -148,21 +148,25 @@ static void unrecorded(struct pod_ctx *ctx, struct pod *pod, const char *text)
 
 void lifecycle_stored(struct pod_ctx *ctx, uint64_t tag, int error, const char *text)
 {
-	/* After any failed write, pods.log no longer matches the table, and must be rewritten. */
+	/* After any failed write, pods.log no longer matches the table, and must be rewritten.
+	 * Only that rewrite or a new pod's record shows that there is room again, because a shorter
+	 * record may still fit into the file's last page. */
 	if (error)
 		ctx->ipam->pods.rewrite_at = instant_add_ms(ctx->out->now, POD_REWRITE_MS);
-	else
+	else if (instant_is_never(ctx->ipam->pods.rewrite_at))
 		node_clear_store_error(ctx->node, STORE_PODS);
 	for (struct pod *pod = ctx->ipam->pods.busy; pod; pod = pod->next_busy) {
 		if (pod->tag != tag)
 			continue;
 		pod->tag = 0;
-		if (pod->state == POD_FREEING)
+		if (pod->state == POD_FREEING) {
 			address_freed(ctx, pod, error, text);
-		else if (error)
+		} else if (error) {
 			unrecorded(ctx, pod, text);
-		else
+		} else {
+			node_clear_store_error(ctx->node, STORE_PODS);
 			lifecycle_attach(ctx, pod);
+		}
 		return;
 	}
 }

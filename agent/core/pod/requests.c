@@ -279,7 +279,7 @@ bool pod_requests_ready(const struct pod_ctx *ctx, struct answer *ret_why)
 		ret_why->cause = FAULT_NO_WIREGUARD;
 	} else if (ctx->node->trouble[0] && ctx->node->failed_store == STORE_PODS) {
 		/* The last write of a pod's record failed. We report "not ready" but still attempt
-		 * ADDs, and the first successful write clears the error. */
+		 * ADDs, and the first that is recorded clears the error. */
 		answer_set(ret_why, ANSWER_IO, "check the agent's --run directory", "%s",
 			   ctx->node->trouble);
 	} else if ((has_address(ctx) || awaits_block(ctx)) && !ctx->ipam->blocks.paused) {

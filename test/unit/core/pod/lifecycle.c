@@ -235,3 +235,20 @@ TEST(a_rewritten_log_keeps_a_pod_that_is_being_recorded)
 	CHECK_UINT(n, 1);
 	harness_done(&h);
 }
+
+/* The last page of a full /run may have room for a short record, but not for a new pod's. */
+TEST(a_short_record_does_not_end_a_full_disk)
+{
+	struct harness h;
+
+	start_alone_with_a_pod(&h);
+	CHECK_INT(harness_request(&h, REQUEST_ADD, "leaving").code, ANSWER_OK);
+	h.refused_stores = 1u << STORE_PODS;
+	CHECK_INT(harness_request(&h, REQUEST_ADD, "refused").code, ANSWER_IO);
+	h.refused_stores = 0;
+	CHECK_INT(harness_request(&h, REQUEST_DEL, "leaving").code, ANSWER_OK);
+	CHECK_INT(harness_request(&h, REQUEST_READY, "").code, ANSWER_IO);
+	harness_wait(&h, POD_REWRITE_MS);
+	CHECK_INT(harness_request(&h, REQUEST_READY, "").code, ANSWER_OK);
+	harness_done(&h);
+}

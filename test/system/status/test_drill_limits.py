@@ -34,18 +34,15 @@ def test_disk_full(lab):
 
 
 def test_run_full(lab):
-    """The last page of the pods' records has room for some more."""
-    def stays_full():
-        """weft-dns gives a page back when it lets go of an old table of names. It looks for a new
-        one only when a datagram wakes it."""
-        lab.n2.run("bash", "-c", "echo >/dev/udp/127.0.0.1/785")
-        holds_old_table = "(deleted)" in lab.n2.run("grep", "/run/", maps, check=False).stdout
-        lab.n2.run("sh", "-c", "cat /dev/zero >>/run/junk", check=False)
-        return not holds_old_table
-    undo, maps = fill_up(lab.n2, "/run"), f"/proc/{lab.n2.agent.dns.pid}/maps"
-    wait_until(stays_full, 120, "weft-dns to read the last table", poll_s=0.5)
+    """The last page of the pods' records has room for some more. Names are off, because each
+    replaced table of names gives a page back later, and one page cures the fault."""
+    lab.restart(lab.n2, "--names=off")
+    lab.n2.agent.dns.kill()
+    lab.n2.agent.dns.wait()
+    lab.wait_well()
+    undo = fill_up(lab.n2, "/run")
     wait_until(lambda: not lab.starts_pod(lab.n2), 120, "a pod to fail", poll_s=0.01)
-    drill(lab, Expected("disk-full", also="names"), undo)
+    drill(lab, Expected("disk-full"), undo)
 
 
 def test_out_of_descriptors(lab):

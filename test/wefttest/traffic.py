@@ -284,6 +284,20 @@ def wait_datagram(client, target, server):
     return wait_until(heard, WAIT_S, f"a datagram to {target}")
 
 
+def source_ports(place, port, server, address):
+    """One UDP socket on `port` exchanges datagrams with four peers on `server`, as a program does
+    that punches holes. Returns the set of the source ports that they see."""
+    seen = set()
+    with listen(place, ":" in address, "udp", port) as client:
+        for number in range(3478, 3482):
+            with listen(server, ":" in address, "udp", number) as peer:
+                source = wait_datagram(client, (address, number), peer)
+                peer.sendto(b"!", source)
+                receive(client, f"the answer to port {source[1]}")
+                seen.add(source[1])
+    return seen
+
+
 def connect(place, address, port, server, size=1):
     """Connects by TCP to a socket of listen(), and sends `size` bytes both ways. Returns the source
     address that the server sees, or NotYet if the connection fails."""

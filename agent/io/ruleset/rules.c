@@ -335,6 +335,7 @@ enum keyword {
 	TCP_DPORT,
 	/* The destination is one of Weft's ports; this match is slow, so put it last. */
 	TO_WEFT_PORT,
+	FROM_OTHER_PORT, /* the source port is not one of Weft's; as slow as TO_WEFT_PORT */
 	TCP_SYN,
 	TCP_WITH, /* TCP with all of the given flags */
 	NEIGHBOUR_DISCOVERY,
@@ -371,7 +372,9 @@ enum keyword {
 	NOTRACK,
 	SET_PRIVILEGED,
 	CLAMP_MSS,
-	MASQUERADE,
+	MASQUERADE, /* with a random source port for each flow */
+	/* Keeps the source port, unless another flow to the same peer has it. */
+	MASQUERADE_STABLY,
 	SNAT_TO_NODE, /* SNAT to the node's overlay address */
 	SNAT_TO_VISITOR,
 	KEEP_SOURCE, /* SNAT to the packet's own source, so that no later rule can change it */
@@ -878,13 +881,15 @@ static const struct row {
 	  { { DADDR, EACH_UNMASQUERADED }, { ACCEPT } } },
 	{ "postrouting", "kube-proxy decides about these", ALWAYS,
 	  { { KUBE_MARK }, { ACCEPT } } },
-	/* Match the source address, because this chain also sees the host's own traffic, which must
-	 * not be masqueraded. */
-	{ "postrouting", "leaves the range", ALWAYS,
-	  { { SADDR, RANGE }, { MASQUERADE } } },
 	{ "postrouting", "stays in the range", IPV6,
 	  { { DADDR, RANGE }, { ACCEPT } } },
-	{ "postrouting", "leaves the range", IPV6,
+	/* Match the source address, because this chain also sees the host's own traffic, which must
+	 * not be masqueraded. As on Docker's bridge, all peers of a socket see the same port, which
+	 * hole punching needs. A container must not choose one of Weft's ports, though: it could
+	 * pose as this node, and would receive the connections that are meant for the agent. */
+	{ "postrouting", "leaves the range from its own port", PLAIN_MACHINE | DUAL,
+	  { { SADDR, RANGE }, { FROM_OTHER_PORT }, { MASQUERADE_STABLY } } },
+	{ "postrouting", "leaves the range", DUAL,
 	  { { SADDR, RANGE }, { MASQUERADE } } },
 
 	/* Our routes send traffic for these blocks into WireGuard, but another program's route may
@@ -1293,10 +1298,16 @@ static void add_address_match(struct builder *b, const struct step *step)
 
 /* Loads the transport protocol and the destination port as parts of a set key. Each takes a 4-byte
  * register, starting at `reg`. */
-static void load_protocol_and_port(struct nftnl_rule *rule, uint32_t reg)
+static void load_protocol_and_port(struct nftnl_rule *rule, uint32_t field, uint32_t reg)
 {
 	nft_load_meta(rule, NFT_META_L4PROTO, reg);
-	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, DPORT, 2, reg + 1);
+	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, field, 2, reg + 1);
+}
+
+static void match_weft_ports(struct nftnl_rule *rule, bool is_other_source)
+{
+	load_protocol_and_port(rule, is_other_source ? SPORT : DPORT, NFT_REG32_00);
+	nft_look_up(rule, nft_sets[NFT_WEFT_PORTS].name, is_other_source);
 }
 
 /* Returns the number of one of Weft's ports. settings->wg_port is 0 on a node that does not
@@ -1393,8 +1404,8 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 		nft_match_dport(rule, IPPROTO_TCP, port_of(b, step->operand));
 		break;
 	case TO_WEFT_PORT:
-		load_protocol_and_port(rule, NFT_REG32_00);
-		nft_look_up(rule, nft_sets[NFT_WEFT_PORTS].name, false);
+	case FROM_OTHER_PORT:
+		match_weft_ports(rule, step->keyword == FROM_OTHER_PORT);
 		break;
 	case TCP_SYN:
 	case TCP_WITH:
@@ -1462,7 +1473,7 @@ static void translate_host_port(struct nftnl_rule *rule, bool six)
 	uint32_t behind = six ? NFT_REG32_04 : NFT_REG32_01; /* the register after the address */
 
 	nft_load_ip(rule, IP_DADDR, six ? 16 : 4);
-	load_protocol_and_port(rule, behind);
+	load_protocol_and_port(rule, DPORT, behind);
 	nft_map(rule, nft_sets[NFT_HOST_PORTS + six].name, NFT_REG_1);
 	nftnl_expr_set_u32(nft_nat(rule, NFT_NAT_DNAT, six), NFTNL_EXPR_NAT_REG_PROTO_MIN, behind);
 }
@@ -1556,6 +1567,9 @@ static void add_statement(struct builder *b, const struct step *step)
 	case MASQUERADE:
 		nftnl_expr_set_u32(nft_add_expr(rule, "masq"), NFTNL_EXPR_MASQ_FLAGS,
 				   NF_NAT_RANGE_PROTO_RANDOM_FULLY);
+		break;
+	case MASQUERADE_STABLY:
+		nft_add_expr(rule, "masq");
 		break;
 	case SNAT_TO_NODE:
 		if (settings->overlay_ip == 0)

@@ -230,6 +230,12 @@ def test_exit_serves_only_its_network(net):
     assert "through n1" in n4.weftctl("route", "list")
 
 
+def test_exit_keeps_a_port_unless_it_is_wefts(net):
+    for address in f"{lines.PUBLIC}.1", f"{lines.GLOBAL}::1":
+        assert traffic.source_ports(net.shop, 41641, net.router, address) == {41641}
+        assert traffic.source_ports(net.shop, 6786, net.router, address) != {6786}
+
+
 def closed_at_the_gateway(net, place):
     n1 = net.nodes[0]
     return [*(Dial(place, n1, what, address) for what in ("tcp/22", "udp/53")

@@ -9,7 +9,7 @@ import pytest
 from wefttest import NotYet, dual, traffic, verdicts, wait_until
 from wefttest.agent import CONFINE, stopped
 from wefttest.dual import GATEWAY, DualCluster
-from wefttest.layout import TOOLS
+from wefttest.layout import OUTSIDE, TOOLS
 from wefttest.pod import CONFIG
 from wefttest.screens import masked_pods
 
@@ -86,6 +86,11 @@ class AnyUnderlay:
             assert client_seen(near, SERVICE) == near.address6
             assert client_seen(near.node, far.address6) == dual.node_address(near.node)
             assert client_seen(near, dual.OUTSIDE) == dual.card_of(near.node)
+
+    @pytest.mark.parametrize("address", [OUTSIDE, dual.OUTSIDE])
+    def test_masquerading_keeps_a_port_unless_it_is_wefts(self, cluster, near, address):
+        assert traffic.source_ports(near, 41641, cluster.outside, address) == {41641}
+        assert traffic.source_ports(near, 6785, cluster.outside, address) != {6785}
 
     def test_segments_fit_the_tunnel(self, pods, far):
         large = pods[1]

@@ -97,7 +97,9 @@ struct forward {
 		struct sockaddr_in6 v6;
 	} servers[1 + FORWARD_SERVERS_MAX];
 	size_t n_servers, tries_left;
-	size_t next; /* the server for the next try, modulo n_servers */
+	size_t first_of_host; /* 1 if servers[0] is Docker's resolver, or else 0 */
+	size_t next;          /* the server for the next try, modulo n_servers */
+	size_t round_end;     /* the value of `next` when each server has been asked once */
 	int timeout_ms;
 	bool by_tcp;
 };

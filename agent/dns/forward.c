@@ -1,18 +1,91 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Forwards a query without blocking. The C library reads /etc/resolv.conf for each query, so
- * containers always use the host's current servers, order and timeouts. Each try has a socket of
- * its own, and so a random source port. */
+ * containers always use the host's current servers, in their order. Each try has a socket of its
+ * own, and so a random source port. */
 #include "dns/dns.h"
 
 #include <errno.h>
 #include <poll.h>
 #include <resolv.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "weft/containers.h"
 
-/* Docker knows its own names at once, and takes longer only if it is asking other servers. */
-enum { BRIDGE_MS = 1000 };
+enum {
+	/* Docker knows its own names at once, and takes longer only if it asks other servers. */
+	BRIDGE_MS = 1000,
+	/* As in Docker's resolver. musl gives up after 5 s, so the next server must come sooner. */
+	HOST_SERVER_MS = 4000,
+	SILENT_SERVER_MS = 200,
+};
+
+/* The host's servers that have stopped answering, by their position in resolv.conf. Such a server
+ * is still asked in its turn, because it may know names that the others do not, but we wait for it
+ * only briefly. We keep the socket of an unanswered query, so that a late reply counts too. */
+static struct silence {
+	bool is_on;
+	union forward_server server;
+	int fd;
+	struct instant kept_until; /* after this, the socket of a newer query replaces `fd` */
+} silences[FORWARD_SERVERS_MAX];
+
+static void end_silence(struct silence *silence)
+{
+	if (silence->is_on)
+		close(silence->fd);
+	silence->is_on = false;
+}
+
+/* Returns NULL for Docker's resolver. */
+static struct silence *silence_of(const struct forward *forward, size_t turn)
+{
+	size_t index = turn % forward->n_servers;
+	struct silence *silence;
+
+	if (index < forward->first_of_host)
+		return NULL;
+	silence = &silences[index - forward->first_of_host];
+	if (silence->is_on &&
+	    (memcmp(&silence->server, &forward->servers[index], sizeof(silence->server)) != 0 ||
+	     poll(&(struct pollfd){ silence->fd, POLLIN }, 1, 0) > 0))
+		end_silence(silence);
+	silence->server = forward->servers[index];
+	return silence;
+}
+
+/* Records how the present try has ended. */
+static void note_outcome(struct forward *forward, bool is_silent, struct instant now)
+{
+	struct silence *silence = silence_of(forward, forward->next - 1);
+
+	if (!silence || forward->by_tcp ||
+	    (is_silent && silence->is_on && !instant_reached(now, silence->kept_until)))
+		return;
+	end_silence(silence);
+	if (!is_silent)
+		return;
+	silence->is_on = true;
+	silence->fd = forward->socket.fd;
+	silence->kept_until = instant_add_ms(now, HOST_SERVER_MS);
+	forward->socket.fd = -1;
+}
+
+/* Returns how long to wait for the next server. A silent one gets little time only if a better one
+ * is still to be asked, and that try is not counted. */
+static int plan_try(struct forward *forward)
+{
+	const struct silence *silence = silence_of(forward, forward->next);
+
+	if (!silence)
+		return forward->timeout_ms;
+	for (size_t turn = forward->next + 1; silence->is_on && turn < forward->round_end; turn++)
+		if (!silence_of(forward, turn)->is_on) {
+			forward->tries_left++;
+			return SILENT_SERVER_MS;
+		}
+	return MIN(forward->timeout_ms, HOST_SERVER_MS);
+}
 
 static void read_settings(struct forward *forward, const struct query *query)
 {
@@ -46,6 +119,7 @@ static void use_docker(struct forward *forward, const struct ip *container)
 						       htons(WEFT_DNS_DOCKER_PORT),
 						       { htonl(ip_last4(container)) } };
 	forward->next = 0;
+	forward->first_of_host = 1;
 	forward->n_servers++;
 	forward->tries_left++;
 }
@@ -83,7 +157,7 @@ static enum progress try_next(struct forward *forward, const struct query *query
 	while (forward->tries_left > 0) {
 		forward->tries_left--;
 		forward_end(forward);
-		forward->until = instant_add_ms(now, forward->timeout_ms);
+		forward->until = instant_add_ms(now, plan_try(forward));
 		if (ask_server(forward, query))
 			return PROGRESS_WAITS;
 	}
@@ -101,6 +175,7 @@ enum progress forward_begin(struct forward *forward, const struct query *query,
 		forward->timeout_ms = BRIDGE_MS;
 	if (step != ANSWER_ASK_HOST)
 		use_docker(forward, &query->client);
+	forward->round_end = forward->next + forward->n_servers;
 	return try_next(forward, query, now);
 }
 
@@ -153,9 +228,10 @@ enum progress forward_continue(struct forward *forward, const struct query *quer
 	if (is_ready)
 		progress = forward->by_tcp ? talk_by_tcp(forward)
 					   : receive_datagram(forward, query);
-	if (progress == PROGRESS_DONE && is_final(frame_message(&forward->frame), query))
-		return PROGRESS_DONE;
 	if (progress == PROGRESS_WAITS && !instant_reached(now, forward->until))
 		return PROGRESS_WAITS;
+	note_outcome(forward, progress == PROGRESS_WAITS, now);
+	if (progress == PROGRESS_DONE && is_final(frame_message(&forward->frame), query))
+		return PROGRESS_DONE;
 	return try_next(forward, query, now);
 }

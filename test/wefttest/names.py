@@ -4,12 +4,16 @@ fake server for outside names."""
 
 import contextlib
 import ipaddress
+import pathlib
 import select
 import socket
 import struct
+import subprocess
+import tempfile
 import threading
 
 from wefttest import NotYet, traffic, wait_until
+from wefttest.cluster import PROGRAM_SOURCES
 from wefttest.pod import cni_config
 
 GATEWAY, FOR_HOSTS = "169.254.1.1", "127.0.0.87"
@@ -68,9 +72,39 @@ def ask(place, name, kind="A", server=GATEWAY, tcp=False):
     return sorted(values)
 
 
+def ask_musl(place, name, server=GATEWAY, options=""):
+    """Looks a name up as a program on Alpine does. Returns an address, or the error's text."""
+    with tempfile.TemporaryDirectory() as root:
+        subprocess.run(["musl-gcc", "-static", "-o", f"{root}/lookup",
+                        f"{PROGRAM_SOURCES}/lookup.c"], check=True)
+        pathlib.Path(root, "etc").mkdir()
+        pathlib.Path(root, "etc/resolv.conf").write_text(
+            f"nameserver {server}\noptions {options}\n", "ascii")
+        with traffic.inside(place):
+            return subprocess.check_output(["chroot", root, "/lookup", name], text=True).strip()
+
+
+def server_socket(node, address):
+    """A name server that stays silent, unless the test answers for it."""
+    sock = traffic.udp_socket(node, address)
+    sock.bind((address, 53))
+    return sock
+
+
+def answer_to(query, address):
+    """Gives the end of `address` as the name's IPv4 address."""
+    return (query[:2] + b"\x81\x80\0\1\0\1" + query[8:] + b"\xc0\x0c\0\1\0\1\0\0\0\0\0\4" +
+            ipaddress.ip_address(address).packed[-4:])
+
+
 def wait_answer(place, name, wanted, **how):
     wait_until(lambda: (got := ask(place, name, **how)) == wanted or NotYet(str(got)), 60,
                f"{name} to be {wanted} for {place.name}")
+
+
+def use_servers(node, *addresses):
+    """Call own_resolv_conf() first."""
+    node.run("tee", "/etc/resolv.conf", stdin="".join(f"nameserver {one}\n" for one in addresses))
 
 
 def own_resolv_conf(node):
@@ -88,8 +122,7 @@ def outside_server(node, address, answers_all=False):
             return b""
         if query[13:].startswith(b"refused") and not answers_all:
             return query[:2] + b"\x81\x85" + query[4:]
-        return (query[:2] + b"\x81\x80\0\1\0\1" + query[8:] + b"\xc0\x0c\0\1\0\1\0\0\0\0\0\4" +
-                ipaddress.ip_address(address).packed[-4:])
+        return answer_to(query, address)
 
     def serve():
         while over not in (ready := select.select([udp, tcp, over], [], [])[0]):
@@ -108,7 +141,7 @@ def outside_server(node, address, answers_all=False):
             sock.bind((address, 53))
         tcp.listen()
         over, goes_on = map(stack.enter_context, socket.socketpair())
-        node.run("tee", "/etc/resolv.conf", stdin=f"nameserver {address}\n")
+        use_servers(node, address)
         thread = threading.Thread(target=serve, daemon=True)
         thread.start()
         stack.callback(thread.join)

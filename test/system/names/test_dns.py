@@ -6,6 +6,7 @@ import ipaddress
 import json
 import pathlib
 import re
+import select
 from types import SimpleNamespace
 
 import pytest
@@ -13,11 +14,17 @@ import pytest
 from wefttest import dual, traffic
 from wefttest.names import (
     FOR_HOSTS,
+    GATEWAY,
     add_container,
+    answer_to,
     ask,
+    ask_musl,
     connect,
     outside_server,
     own_resolv_conf,
+    query_for,
+    server_socket,
+    use_servers,
     wait_answer,
 )
 from wefttest.policies import block, load_policies, pods, policy, rule
@@ -142,6 +149,41 @@ def test_next_server_is_asked(app, name, tcp):
                  "nameserver ::1\noptions timeout:1 attempts:9\n")
         assert ask(app.web, name, tcp=tcp)[0] in (
             ("127.0.0.2", "0.0.0.1") if name == "example.org" else ("0.0.0.1",))
+
+
+def test_silent_server_is_waited_for_only_once(app):
+    """musl gives up after 5 s, or sooner if it is told to."""
+    node, first, second = app.web.node, "127.0.0.4", "127.0.0.5"
+    with outside_server(node, second):
+        with server_socket(node, first):
+            use_servers(node, FOR_HOSTS, first, second)
+            assert ask_musl(app.web, "example.org") == second
+            assert ask_musl(app.web, "example.org", options="timeout:3") == second
+        with outside_server(node, first):
+            use_servers(node, FOR_HOSTS, first, second)
+            wait_answer(app.web, "example.org", [first])
+
+
+def test_late_answer_restores_a_silent_server(app):
+    """Otherwise a distant first server would lose its place for good, and its private names."""
+    def query_at(server):
+        return traffic.receive(server, "a query")
+
+    def answer(server, query, sender):
+        server.sendto(answer_to(query, server.getsockname()[0]), sender)
+    node = app.web.node
+    with (server_socket(node, "127.0.0.6") as far, server_socket(node, "127.0.0.7") as near,
+          traffic.udp_socket(app.web, GATEWAY) as client):
+        use_servers(node, "127.0.0.6", "127.0.0.7")
+        client.sendto(query_for("example.org"), (GATEWAY, 53))
+        answer(near, *query_at(near))
+        traffic.receive(client, "the second server's answer")
+        answer(far, *query_at(far))
+        client.sendto(query_for("example.org"), (GATEWAY, 53))
+        asked = query_at(far)
+        assert not select.select([near], [], [], 1)[0], "the first server is still hurried"
+        answer(far, *asked)
+        assert traffic.receive(client, "an answer")[0].endswith(bytes([127, 0, 0, 6]))
 
 
 def test_failure_of_all_servers_is_reported(app):

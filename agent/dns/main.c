@@ -18,8 +18,9 @@
 
 enum { NOBODY = 65534 };
 /* All containers share the UDP socket's queue, which must outlast the moments in which we do not
- * run. The kernel grants up to net.core.rmem_max. */
-enum { QUEUE_BYTES = 1 << 20 };
+ * run. One container's burst takes over 1 MiB, but without CAP_NET_ADMIN the kernel grants only
+ * net.core.rmem_max, which is usually 208 KiB. */
+enum { QUEUE_BYTES = 4 << 20 };
 
 /* Queries arrive at the node's overlay address. That address may change, so we listen on all
  * addresses. Both the agent's nftables rules and answer_serves() reject queries from outside
@@ -35,7 +36,9 @@ static int open_socket(int type)
 		fd = socket(AF_INET, type | SOCK_NONBLOCK, 0);
 	(void)setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &(int){ 0 }, sizeof(int));
 	(void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &is_tcp, sizeof(is_tcp));
-	(void)setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &(int){ QUEUE_BYTES }, sizeof(int));
+	if (!is_tcp &&
+	    setsockopt(fd, SOL_SOCKET, SO_RCVBUFFORCE, &(int){ QUEUE_BYTES }, sizeof(int)) < 0)
+		(void)setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &(int){ QUEUE_BYTES }, sizeof(int));
 	/* The agent's limit counts a batch of datagrams (UDP_SEGMENT) as one query. This keeps the
 	 * kernel from splitting it into many. */
 	(void)setsockopt(fd, IPPROTO_UDP, UDP_GRO, &(int){ 1 }, sizeof(int));

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/param.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -20,7 +21,9 @@
 #include "io/os/sockaddr.h"
 
 enum {
-	JOBS_MAX = 500, /* each may have two sockets, and a process usually gets 1024 */
+	JOBS_MAX = 4096, /* a client may have a quarter: 1024, as with Docker's resolver */
+	FILES_PER_JOB = 2,
+	OTHER_FILES = 32,
 	JOB_MS = 15000, /* the time limit for reading a query, and again for answering it */
 	LATER_MS = 20,
 	PATIENCE_MS = 4000, /* how long a query waits for its container to appear in the table */
@@ -53,8 +56,9 @@ struct server {
 	struct bytes table; /* the file's content, mapped with mmap() */
 	ino_t inode;
 	struct instant now;
-	size_t n_jobs;
-	struct job *jobs[JOBS_MAX];
+	size_t n_jobs, jobs_max;
+	struct job **jobs;  /* the jobs are owned */
+	struct pollfd *fds; /* `udp`, `tcp`, and then a socket for each job */
 };
 
 /* The agent replaces the file and never modifies it, so a new inode means a new table. If the file
@@ -103,7 +107,7 @@ static struct job *add_job(struct server *server, const struct sockaddr_storage 
 		n_own += ip_eq(&server->jobs[i]->query.client, &job.query.client);
 	/* A client gets another job only while the free slots number more than three times those it
 	 * already uses, so that a few clients cannot starve the others. */
-	if (3 * n_own >= JOBS_MAX - server->n_jobs)
+	if (3 * n_own >= server->jobs_max - server->n_jobs)
 		return NULL;
 	job.query.by_tcp = fd >= 0;
 	return server->jobs[server->n_jobs++] = xmemdup(&job, sizeof(job));
@@ -279,7 +283,7 @@ static struct pollfd plan_job(const struct server *server, const struct job *job
 
 static bool run_turn(struct server *server)
 {
-	struct pollfd fds[2 + JOBS_MAX] = { { server->udp, POLLIN }, { server->tcp, POLLIN } };
+	struct pollfd *fds = server->fds;
 	int64_t wait_ms = JOB_MS + 1;
 
 	for (size_t i = 0; i < server->n_jobs; i++)
@@ -301,10 +305,28 @@ static bool run_turn(struct server *server)
 	return true;
 }
 
+/* Raises the limit of descriptors as far as we may. Returns the number of jobs that it allows. */
+static size_t make_room_for_jobs(void)
+{
+	struct rlimit files = { 0 };
+
+	(void)getrlimit(RLIMIT_NOFILE, &files);
+	files.rlim_cur = MIN(files.rlim_max, OTHER_FILES + FILES_PER_JOB * JOBS_MAX);
+	if (setrlimit(RLIMIT_NOFILE, &files) < 0)
+		(void)getrlimit(RLIMIT_NOFILE, &files);
+	return MIN((MAX(files.rlim_cur, OTHER_FILES) - OTHER_FILES) / FILES_PER_JOB, JOBS_MAX);
+}
+
 void server_run(int udp, int tcp, const char *table_path)
 {
-	struct server server = { udp, tcp, table_path };
+	/* Being static, these take up memory only as far as they have been used. */
+	static struct job *jobs[JOBS_MAX];
+	static struct pollfd fds[2 + JOBS_MAX];
+	struct server server = { udp, tcp, table_path, .jobs = jobs, .fds = fds };
 
+	server.jobs_max = make_room_for_jobs();
+	fds[0] = (struct pollfd){ udp, POLLIN };
+	fds[1] = (struct pollfd){ tcp, POLLIN };
 	while (run_turn(&server))
 		continue;
 }

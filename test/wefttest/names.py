@@ -97,6 +97,22 @@ def answer_to(query, address):
             ipaddress.ip_address(address).packed[-4:])
 
 
+def assert_burst_answered(place, upstream, count, at_once, server=GATEWAY):
+    """`upstream`, a server_socket(), answers only when all queries are waiting for it. The client
+    sends them in groups of `at_once`, and repeats none."""
+    waiting, address = [], upstream.getsockname()[0]
+    with traffic.udp_socket(place, server) as client:
+        for first in range(0, count, at_once):
+            for number in range(first, first + at_once):
+                client.sendto(query_for(f"host{number}.example.org"), (server, 53))
+            while len(waiting) < first + at_once:
+                waiting.append(traffic.receive(upstream, f"query {len(waiting) + 1}"))
+        assert len({query[2:] for query, _ in waiting}) == count, "queries were lost"
+        for query, sender in waiting:
+            upstream.sendto(answer_to(query, address), sender)
+            assert traffic.receive(client, "an answer")[0].endswith(socket.inet_aton(address))
+
+
 def wait_answer(place, name, wanted, **how):
     wait_until(lambda: (got := ask(place, name, **how)) == wanted or NotYet(str(got)), 60,
                f"{name} to be {wanted} for {place.name}")

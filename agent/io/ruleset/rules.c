@@ -400,8 +400,9 @@ enum keyword {
 };
 
 enum { IS = NFT_CMP_EQ, NOT = NFT_CMP_NEQ, STEPS_MAX = 7, BUSY_MS = 2000 };
-/* The large clouds allow a whole virtual machine about as many queries. */
-enum { DNS_PER_SECOND = 1000, DNS_AT_ONCE = 200 };
+/* The large clouds allow a whole virtual machine about as many queries. The burst is what Docker's
+ * resolver forwards at once, and must fit into weft-dns's queue (dns/main.c) several times. */
+enum { DNS_PER_SECOND = 1000, DNS_AT_ONCE = 1024 };
 enum { DNS_PACKET_MAX = 511 }; /* also a mask; a query with the longest name has under 400 bytes */
 /* Conntrack labels of the TCP connections that may take the fast path. A conntrack mark would not
  * do, because many hosts copy it to the packets, and route by it. */

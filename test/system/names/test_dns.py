@@ -19,6 +19,7 @@ from wefttest.names import (
     answer_to,
     ask,
     ask_musl,
+    assert_burst_answered,
     connect,
     outside_server,
     own_resolv_conf,
@@ -184,6 +185,15 @@ def test_late_answer_restores_a_silent_server(app):
         assert not select.select([near], [], [], 1)[0], "the first server is still hurried"
         answer(far, *asked)
         assert traffic.receive(client, "an answer")[0].endswith(bytes([127, 0, 0, 6]))
+
+
+def test_burst_of_queries_is_answered(app):
+    busy = add_container(app.web.node, "busy", "shop_default")
+    with server_socket(busy.node, "127.0.0.8") as upstream:
+        use_servers(busy.node, "127.0.0.8")
+        wait_answer(busy, "db", [app.db.address])
+        assert_burst_answered(busy, upstream, 1000, at_once=1000)
+    busy.remove()
 
 
 def test_failure_of_all_servers_is_reported(app):

@@ -3,6 +3,7 @@
 
 import contextlib
 import pathlib
+import resource
 import socket
 import threading
 import time
@@ -25,6 +26,7 @@ from wefttest.names import (
 pytestmark = pytest.mark.ci
 
 RATE, LOOKUPS = 5000, 100
+PLACES = 4096  # for connections and waiting queries
 OUTSIDE = "127.0.0.2"
 UDP_SEGMENT = 103
 
@@ -81,14 +83,14 @@ def test_flood_of_queries(app, name):
     assert app.node.drop_counters()["drop_dns_flood"] > 0
 
 
-@pytest.mark.parametrize("segment", [1, 900], ids=["many", "large"])
+@pytest.mark.parametrize("segment", [1, 7, 900], ids=["many", "longest", "large"])
 def test_batches_while_the_server_does_not_run(app, segment):
     """Any program may hand the kernel 64 datagrams as one packet."""
     server = app.node.agent.dns
     with traffic.udp_socket(app.evil, GATEWAY) as evil, traffic.udp_socket(app.web, GATEWAY) as web:
         evil.setsockopt(socket.IPPROTO_UDP, UDP_SEGMENT, segment)
         with stopped(server):
-            for _ in range(200):
+            for _ in range(RATE):
                 evil.sendto(bytes(64 * segment), (GATEWAY, 53))
             web.sendto(query_for("db"), (GATEWAY, 53))
         web.settimeout(30)
@@ -102,8 +104,9 @@ def test_queries_over_tcp_leave_no_port_in_use(app):
 
 
 def test_connections_that_say_nothing(app):
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     with contextlib.ExitStack() as stack:
-        for _ in range(600):
+        for _ in range(PLACES + 100):
             sock = stack.enter_context(traffic.new_socket(app.evil, False, socket.SOCK_STREAM))
             sock.connect_ex((GATEWAY, 53))
         assert_all_answered(app)

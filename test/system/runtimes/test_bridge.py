@@ -91,6 +91,34 @@ def outside_names(app):
     return app.look_up("example.org", tcp=True), app.look_up("nothing.example")
 
 
+@contextlib.contextmanager
+def after_own_server(app, address, *others):
+    """Yields a new container, and a socket that is its host's first name server. Each case needs an
+    address of its own, because queries of an earlier case may still be repeated."""
+    before = shell(app.host, "cat /etc/resolv.conf")
+    with names.server_socket(app.host, address) as first:
+        names.use_servers(app.host.engine, address, *others)
+        try:
+            web = app.run("web")
+            assert app.finds("web", web, source=web, seconds=20)
+            yield web, first
+        finally:
+            app.host.engine.run("tee", "/etc/resolv.conf", stdin=f"{before}\n")
+
+
+@case(podman=None)  # A podman bridge fails in this.
+def silent_first_name_server(app):
+    with after_own_server(app, "127.0.0.4", "127.0.0.1") as (web, _):
+        assert names.ask_musl(web, "example.org", web.resolver) == EXAMPLE
+
+
+@case(podman=None)
+def many_queries_at_once(app):
+    """They are sent in groups, because the socket of Docker's resolver has a short queue."""
+    with after_own_server(app, "127.0.0.5") as (web, upstream):
+        names.assert_burst_answered(web, upstream, 1000, at_once=100, server=web.resolver)
+
+
 @case(podman=("`--dns`", ALONE))
 def own_dns_server(app):
     web = app.run("web", f"--dns {OUTSIDE}")
@@ -125,6 +153,12 @@ def way_out(app):
     web = app.run("web")
     with traffic.listen(app.cluster.outside, False, "tcp", 81) as server:
         return judge.echoes(web, OUTSIDE, 81, server)
+
+
+@case()
+def source_port_is_kept(app):
+    port = 41641 + list(judge.WAYS).index(app.way)  # conntrack remembers the earlier ways' ports
+    assert traffic.source_ports(app.run("web"), port, app.cluster.outside, OUTSIDE) == {port}
 
 
 @case()

@@ -93,6 +93,22 @@ def test_weftd_reads_a_file_as_systemd_does(machines, value):
     assert m1.run("weftd", "--conf", "/root/file", check=False).stderr.endswith(f" '{theirs}'\n")
 
 
+def test_sandbox_lets_weft_dns_make_room_for_bursts(machines):
+    """It raises its limit of descriptors last, when it has given up CAP_NET_ADMIN."""
+    m1, _ = machines
+    with open(f"{build_directory()}/deploy/packaging/weft-dns.service", encoding="ascii") as f:
+        unit = f.read()
+    put(m1, "/etc/systemd/system/weft-dns.service", unit)
+    put(m1, re.search(r"ExecStart=(\S+)", unit)[1], source="agent/dns/weft-dns")
+    m1.type("systemctl daemon-reload; systemctl start weft-dns")
+    pid = m1.unit("weft-dns", "MainPID")
+    wait_until(lambda: re.search(r"open files +8224 ", m1.run("cat", f"/proc/{pid}/limits")), 60,
+               "a higher limit")
+    assert f"CapPrm:\t{0x400:016x}" in m1.run("cat", f"/proc/{pid}/status")  # NET_BIND_SERVICE
+    m1.type("systemctl stop weft-dns; rm /etc/systemd/system/weft-dns.service\n"
+            "systemctl daemon-reload")
+
+
 def test_status_names_a_wrong_setting(machines):
     m1, _ = machines
     configure(m1, "WEFT_RANGE=tomorrow")

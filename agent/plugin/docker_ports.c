@@ -7,8 +7,8 @@
  * visitor to an IPv4 address either, so we run Docker's own docker-proxy for those, as a bridge
  * does. It connects to an address that marks its connections as a visitor's (weft/containers.h).
  *
- * Each endpoint with ports has a process that holds its sockets and starts its proxies. It outlives
- * the driver, and ends with the endpoint's veth.
+ * Each endpoint with ports has a process that holds its sockets and keeps its proxies running. It
+ * outlives the driver, and ends with the endpoint's veth.
  */
 #include "plugin/docker.h"
 
@@ -23,6 +23,8 @@
 #include <stdlib.h>
 #include <sys/file.h>
 #include <sys/resource.h>
+#include <sys/signalfd.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/array.h"
@@ -36,11 +38,13 @@ enum {
 	PROXY_REPORT_FD = 3,         /* where docker-proxy says whether it has started */
 	LOCK_FD_MIN = 6,             /* above the descriptors that docker-proxy has a use for */
 	FDS_MAX = 2 * POD_PORTS_MAX, /* more than a call ever has open */
+	RESTART_MS = 200,            /* so that a proxy that keeps crashing cannot occupy a core */
 };
 
 struct binding {
 	struct host_port port;
-	int fd; /* holds the port for IPv4, or is -1 */
+	int fd;      /* holds the port for IPv4, or is -1 */
+	pid_t proxy; /* the docker-proxy that has opened it for IPv6, or 0 */
 };
 
 struct bindings {
@@ -154,20 +158,51 @@ static _Noreturn void exec_proxy(const struct host_port *port, const char *door,
 	_exit(EXIT_FAILURE);
 }
 
-static void start_proxy(const struct host_port *port, const char *door, struct log *log)
+static void start_proxy(struct binding *binding, const char *door, struct log *log)
 {
 	char said[200] = "";
 	int report[2];
+	pid_t pid;
 
+	binding->proxy = 0;
 	if (pipe2(report, O_CLOEXEC) < 0)
 		return;
-	if (fork() == 0)
-		exec_proxy(port, door, report[1]);
+	pid = fork();
+	if (pid == 0)
+		exec_proxy(&binding->port, door, report[1]);
 	close(report[1]);
-	if (read(report[0], said, sizeof(said) - 1) <= 0 || *said != '0')
+	if (read(report[0], said, sizeof(said) - 1) > 0 && *said == '0')
+		binding->proxy = pid;
+	else
 		log_line(log, LOG_WARN, "docker-proxy has failed: %s -> port %u is closed to IPv6",
-			 said + 2, port->port);
+			 said + 2, binding->port.port);
 	close(report[0]);
+}
+
+static void restart_proxies(struct bindings *bindings, const char *door, struct log *log)
+{
+	poll(NULL, 0, RESTART_MS);
+	for (pid_t pid; (pid = waitpid(-1, NULL, WNOHANG)) > 0;)
+		for (size_t i = 0; i < bindings->n; i++) {
+			if (bindings->items[i].proxy != pid)
+				continue;
+			log_line(log, LOG_WARN, "docker-proxy for port %u has ended -> restarted",
+				 bindings->items[i].port.port);
+			start_proxy(&bindings->items[i], door, log);
+			break;
+		}
+}
+
+/* Returns a descriptor that becomes readable when a child process ends. */
+static int watch_children(void)
+{
+	sigset_t signals;
+
+	sigemptyset(&signals);
+	sigaddset(&signals, SIGCHLD);
+	sigprocmask(SIG_BLOCK, &signals, NULL);
+	signal(SIGCHLD, SIG_DFL);
+	return signalfd(-1, &signals, SFD_CLOEXEC);
 }
 
 static bool is_kept(const struct bindings *bindings, int fd)
@@ -178,20 +213,32 @@ static bool is_kept(const struct bindings *bindings, int fd)
 	return false;
 }
 
-static void wait_for_removal(const char *host_if)
+/* Returns when the veth `host_if` has been removed. */
+static void run_proxies(struct bindings *bindings, const char *host_if, const char *door,
+			struct log *log)
 {
+	struct pollfd fds[] = { { watch_children(), POLLIN }, { -1, POLLIN } };
 	struct netlink events = NETLINK_CLOSED;
+	struct signalfd_siginfo ended;
 	struct err err = { 0 };
 
-	if (netlink_open(&events, NETLINK_ROUTE, &err) == 0 &&
-	    netlink_subscribe(&events, 1, (int[]){ RTNLGRP_LINK }, &err) == 0)
-		while (if_nametoindex(host_if) &&
-		       poll(&(struct pollfd){ events.fd, POLLIN }, 1, -1))
+	for (size_t i = 0; i < bindings->n && host_has_ipv6(); i++)
+		if (covers(&bindings->items[i].port, 16))
+			start_proxy(&bindings->items[i], door, log);
+	if (netlink_open(&events, NETLINK_ROUTE, &err) < 0 ||
+	    netlink_subscribe(&events, 1, (int[]){ RTNLGRP_LINK }, &err) < 0)
+		return;
+	fds[1].fd = events.fd;
+	while (if_nametoindex(host_if) && poll(fds, ARRAY_SIZE(fds), -1)) {
+		if (fds[0].revents && read(fds[0].fd, &ended, sizeof(ended)) > 0)
+			restart_proxies(bindings, door, log);
+		if (fds[1].revents)
 			(void)netlink_receive(&events);
+	}
 }
 
 /* This process and its proxies share `lock`, which is therefore free once all have ended. */
-static _Noreturn void hold_ports(const struct bindings *bindings, const Weft__Local__Pod *pod,
+static _Noreturn void hold_ports(struct bindings *bindings, const Weft__Local__Pod *pod,
 				 const char *door, int lock, struct log *log)
 {
 	int above = fcntl(lock, F_DUPFD, LOCK_FD_MIN);
@@ -202,17 +249,13 @@ static _Noreturn void hold_ports(const struct bindings *bindings, const Weft__Lo
 			close(fd);
 	(void)setpriority(PRIO_PROCESS, 0, 0);
 	(void)user_keep_only(CAP_NET_BIND_SERVICE);
-	for (size_t i = 0; i < bindings->n && host_has_ipv6(); i++)
-		if (covers(&bindings->items[i].port, 16))
-			start_proxy(&bindings->items[i].port, door, log);
-	wait_for_removal(pod->host_if);
+	run_proxies(bindings, pod->host_if, door, log);
 	kill(0, SIGKILL);
 	_exit(EXIT_SUCCESS);
 }
 
-static void start_port_process(const struct docker_endpoint *endpoint,
-			       const struct bindings *bindings, const char *door, int lock,
-			       struct log *log)
+static void start_port_process(const struct docker_endpoint *endpoint, struct bindings *bindings,
+			       const char *door, int lock, struct log *log)
 {
 	char pid_text[NOTE_SIZE];
 	pid_t pid = fork();

@@ -29,7 +29,7 @@ _/run/docker.sock_. To use a different socket, change the command line with
 *systemctl edit weft-docker*.
 
 For each container with published ports, one more process holds them open and
-runs *docker-proxy* for IPv6 visitors. It ends with the container.
+keeps *docker-proxy* running for IPv6 visitors. It ends with the container.
 
 Network names are saved in _/var/lib/weft-docker_, because they are not
 available from dockerd while it is starting.

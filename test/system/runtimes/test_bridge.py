@@ -523,6 +523,22 @@ class TestDocker:
             app.host.weftctl("policy", "delete", "web")
             app.tidy()
 
+    def test_killed_proxy_comes_back(self, apps):
+        app = apps[1]
+        web = app.server("-p 8080:81 -p 8080:81/udp")
+        try:
+            for protocol in ("tcp", "udp", "tcp"):
+                proxy = f"^docker-proxy -proto {protocol}"
+                assert app.seen(app.visitor, app.address6, 8080, web, protocol, seconds=20)
+                old = shell(app.host, f"pgrep -f '{proxy}'")
+                shell(app.host, f"kill -9 {old}")
+                wait_until(lambda proxy=proxy, old=old: shell(
+                    app.host, f"pgrep -f '{proxy}' || true") not in ("", old), 20, "a new proxy")
+            assert app.seen(app.visitor, app.address6, 8080, web, seconds=20)
+        finally:
+            app.tidy()
+        assert shell(app.host, "pgrep -f ^docker-proxy || true") == ""
+
     def test_names_on_the_bridge_come_before_those_of_other_applications(self, apps):
         """The others have joined the same Weft network, here and on another host."""
         _, weft, split, app = apps

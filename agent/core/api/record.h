@@ -161,7 +161,7 @@ struct record_wg {
 enum { HOLDERS_MAX = OWN_BLOCKS_MAX * BLOCK_SIZE };
 
 struct held_address {
-	uint64_t holder;
+	uint64_t holder; /* 0 if its last holder has had two other addresses since */
 	uint32_t ip;
 };
 

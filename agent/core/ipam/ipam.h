@@ -146,6 +146,8 @@ uint64_t holders_at(const struct holders *holders, uint32_t ip);
 uint32_t holders_address_of(const struct holders *holders, uint64_t holder);
 /* Call this whenever a pod gets an address. `holder` is 0 if the pod has none, or none yet. */
 void holders_set(struct holders *holders, uint32_t ip, uint64_t holder);
+/* Allocates an address for its returning holder, even if it is in quarantine. */
+bool holders_alloc_again(struct ipam_ctx *ctx, uint32_t ip);
 /* Allocates an address, if possible one that no container may come back for. */
 bool holders_alloc(struct ipam_ctx *ctx, uint32_t *ret_ip);
 void holders_load_record(struct holders *holders, const struct record_holders *record);

@@ -342,7 +342,7 @@ static bool take_address(struct pod_ctx *ctx, const struct request *request, uin
 	uint32_t fixed = request->pod.ip;
 
 	*ret_ip = holders_address_of(&ctx->ipam->holders, request->pod.holder);
-	if ((!fixed || fixed == *ret_ip) && blocks_alloc_again(&ctx->ipam->blocks, *ret_ip))
+	if ((!fixed || fixed == *ret_ip) && holders_alloc_again(ctx->ipam, *ret_ip))
 		return true;
 	if (!fixed)
 		return holders_alloc(ctx->ipam, ret_ip);

@@ -294,7 +294,7 @@ static void code_holders(struct codec *c, struct record_holders *holders)
 	items = protobuf_encode_alloc(c->arena, holders->n, sizeof(*items));
 	for (size_t i = 0; i < holders->n; i++) {
 		items[i] = c->r ? (struct held_address){ 0 } : holders->items[i];
-		require(c, NUMBER(c, items[i].holder, 8) != 0);
+		NUMBER(c, items[i].holder, 8);
 		NUMBER(c, items[i].ip, 4);
 	}
 	holders->items = items;

@@ -103,7 +103,7 @@ static struct record_holders random_holders(struct prng *prng, struct arena *are
 	struct held_address *items = arena_array(arena, n + 1, sizeof(*items));
 
 	for (size_t i = 0; i < n; i++) {
-		items[i].holder = random_u64(prng) | 1;
+		items[i].holder = i % 2 ? random_u64(prng) : 0;
 		items[i].ip = (uint32_t)random_u64(prng);
 	}
 	return (struct record_holders){ n, items };

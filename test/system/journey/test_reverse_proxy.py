@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Follows docs/guides/reverse-proxy.md with the real Caddy and Traefik. No certificate authority
-can be reached, so Caddy signs for itself."""
+"""Follows docs/guides/reverse-proxy.md with the real Caddy, Traefik, nginx and HAProxy. No
+certificate authority can be reached, so Caddy signs for itself."""
 
 import pytest
 
@@ -85,3 +85,43 @@ def test_reboot(cluster, front):
     steps.reboot(cluster)
     for name in ("blog", "wiki"):
         wait_served(front, name)
+
+
+@pytest.fixture(scope="module")
+def fronts(cluster, front, tmp_path_factory):
+    """The hosts of nginx and HAProxy, which start while the application is away."""
+    front.type("docker rm -f traefik")
+    cluster[2].type("docker stop blog")
+    for host, name, file, words in ((cluster[0], "nginx", "blog.conf", "resolver "),
+                                    (cluster[1], "haproxy", "haproxy.cfg", "resolvers ")):
+        steps.load(host, images.write_proxy(tmp_path_factory.mktemp("images") / name, name))
+        host.write(file, file_of(PAGE, words))
+        host.type(steps.guide(PAGE, f"docker run -d --name {name}"))
+    cluster[2].type("docker start blog")
+    return cluster[:2]
+
+
+@pytest.fixture(scope="module")
+def old_addresses():
+    return []
+
+
+@pytest.mark.parametrize("end", ["power_off", "lose_power"])
+def test_nginx_and_haproxy_follow_a_container_through_a_reboot(cluster, fronts, old_addresses, end):
+    home = cluster[2]
+    for host in fronts:
+        wait_served(host, "blog")
+    old_addresses.append(steps.Container(home, "blog").address)
+    home.type("sync")
+    getattr(home, end)()
+    home.power_on()
+    assert steps.Container(home, "blog").address not in old_addresses
+    for host in fronts:
+        wait_served(host, "blog")
+
+
+def test_other_containers_do_not_get_the_old_addresses(cluster, old_addresses):
+    """There are as many as a block has addresses."""
+    given = cluster[2].type("seq 64 | xargs -P4 -I. docker run --rm --network weft busybox "
+                            "busybox hostname -i").split()
+    assert len(given) == 64 and not set(given) & set(old_addresses)

@@ -34,13 +34,21 @@ def write_image(path, name):
 
 
 def write_proxy(path, name):
-    """Caddy or Traefik, which start as in their makers' images."""
+    """Caddy, nginx, HAProxy or Traefik, which start as in their makers' images."""
     # Traefik needs the loader but no library, and then ldd does not name the loader.
     files = {path: path for path in libraries.needed_by(["/bin/true"])}
     if name == "caddy":
         files |= files_for({"/bin/caddy": name}) | {"/usr/share/caddy/index.html": b"Caddy works\n"}
         how = {"command": "caddy run --config /etc/caddy/Caddyfile --adapter caddyfile".split(),
                "environment": [archive.PATH, "XDG_DATA_HOME=/data"]}
+    elif name == "nginx":
+        files |= files_for(IMAGES[name]) | {
+            "/etc/nginx/nginx.conf": b"events {} http { include /etc/nginx/conf.d/*.conf; }\n"}
+        how = {"command": ["nginx", "-g", "daemon off;"]}
+    elif name == "haproxy":
+        files |= files_for({"/bin/haproxy": name})
+        how = {"command": "haproxy -W -db -f /usr/local/etc/haproxy/haproxy.cfg".split(),
+               "user": "99"}
     else:
         files |= files_for({"/bin/traefik": f"{conda.programs(name, conda.TRAEFIK)}/{name}"})
         how = {"entrypoint": ["/bin/traefik"]}

@@ -2,26 +2,36 @@
 /* Checks that Docker and podman have Weft's network, and that names resolve. */
 #include <errno.h>
 #include <netdb.h>
+#include <poll.h>
 #include <resolv.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "base/array.h"
 #include "doctor/private.h"
 #include "weft/containers.h"
+#include "weft/paths.h"
 
 #define QUIETLY(command) "exec </dev/null >/dev/null 2>&1; " command
-/* A shell command that succeeds if the runtime works, but has no network called "weft". */
-#define LACKS_NETWORK(runtime)                                                    \
-	QUIETLY("all=$(timeout 10 " runtime " network ls --format {{.Name}}) && " \
-		"! echo \"$all\" | grep -qx weft")
+/* Shell commands that succeed if the runtime works, but has no network called "weft", or has one
+ * with another driver. */
+#define NETWORKS(runtime, test)             \
+	QUIETLY("all=$(timeout 10 " runtime \
+		" network ls --format '{{.Name}} {{.Driver}}') && " test)
+#define LACKS_NETWORK(runtime) NETWORKS(runtime, "! echo \"$all\" | grep -q '^weft '")
+#define HAS_OTHER(runtime)     NETWORKS(runtime, "echo \"$all\" | grep -v 'weft$' | grep '^weft '")
+#define CREATE_IN_PODMAN       "podman network create -d weft weft"
+
+enum { DRIVER_MS = 30000 };
 
 static const struct {
-	const char *name, *lacks_network, *create;
+	const char *name, *lacks_network, *has_other, *remove, *create;
 } runtimes[] = {
-	{ "Docker", LACKS_NETWORK("docker"),
-	  "docker network create -d weft --ipam-driver null weft" },
-	{ "podman", LACKS_NETWORK("podman"), "podman network create -d weft weft" },
+	{ "Docker", LACKS_NETWORK("docker"), HAS_OTHER("docker"), "docker network rm weft",
+	  "systemctl restart weft-docker" },
+	{ "podman", LACKS_NETWORK("podman"), HAS_OTHER("podman"), "podman network rm weft",
+	  CREATE_IN_PODMAN },
 };
 
 static bool has_systemd(void)
@@ -45,13 +55,24 @@ static bool succeeds(const char *command)
 	return system(command) == 0; /* weft-tidy: only weftctl runs these constant commands */
 }
 
+/* weft-docker would notice the new agent by itself, but perhaps after the user's next command. */
+static void wait_for_driver(void)
+{
+	int fd = talk_dial(WEFT_DOCKER_SOCKET_PATH);
+
+	if (fd < 0)
+		return;
+	if (dprintf(fd, "POST " WEFT_DOCKER_JOINED " HTTP/1.0\r\nContent-Length: 2\r\n\r\n{}") > 0)
+		poll(&(struct pollfd){ fd, POLLIN }, 1, DRIVER_MS);
+	close(fd);
+}
+
 void doctor_create_networks(void)
 {
-	SCOPED_ARENA(arena);
-
-	for (size_t i = 0; i < ARRAY_SIZE(runtimes); i++)
-		if (succeeds(runtimes[i].lacks_network))
-			(void)succeeds(arena_printf(&arena, QUIETLY("%s"), runtimes[i].create));
+	if (succeeds(LACKS_NETWORK("docker")))
+		wait_for_driver();
+	if (succeeds(LACKS_NETWORK("podman")))
+		(void)succeeds(QUIETLY(CREATE_IN_PODMAN));
 }
 
 const char *check_runtimes(struct doctor_ctx *ctx)
@@ -60,9 +81,17 @@ const char *check_runtimes(struct doctor_ctx *ctx)
 		if (succeeds(runtimes[i].lacks_network))
 			*doctor_add(ctx) = (struct finding){
 				.level = FINDING_NOTE,
-				.fact = FMT("%s has no network 'weft' yet", runtimes[i].name),
+				.fact = FMT("%s has no network 'weft'", runtimes[i].name),
 				.effect = "'--network weft' fails",
 				.command = runtimes[i].create,
+			};
+		else if (succeeds(runtimes[i].has_other))
+			*doctor_add(ctx) = (struct finding){
+				.fact = FMT("%s's network 'weft' does not use Weft's driver",
+					    runtimes[i].name),
+				.effect = "its containers cannot reach those on other hosts",
+				.advice = "remove its containers first, and recreate them later",
+				.command = FMT("%s && %s", runtimes[i].remove, runtimes[i].create),
 			};
 	return "Docker and podman, where in use, have the network 'weft'";
 }

@@ -91,6 +91,6 @@ static inline const char *pod_address(const Weft__Local__Pod *pod)
 
 /* Returns true if Weft is installed as a service, but this machine is not in a cluster yet. */
 bool doctor_machine_is_new(void);
-/* Creates the network "weft" in Docker and podman, if they are installed. Failures are ignored
- * here; `weftctl doctor` reports the missing network later. */
+/* Creates the network "weft" in podman, and has weft-docker create it in Docker, if they are
+ * installed. Failures are ignored here; `weftctl doctor` reports the missing network later. */
 void doctor_create_networks(void);

@@ -14,6 +14,7 @@
 #include "base/text.h"
 #include "io/netlink/netlink.h"
 #include "plugin/subnet.h"
+#include "weft/paths.h"
 
 #define OWN_NETNS "/proc/self/ns/net"
 
@@ -257,6 +258,12 @@ static int run_call(struct client *client, const char *api, const char *path, co
 	return strcmp(verb, ".DeleteEndpoint") == 0 ? delete_endpoint(client, &id) : 0;
 }
 
+static bool may_lack_network(const char *path)
+{
+	return strcmp(path, "/NetworkDriver.DeleteNetwork") == 0 ||
+	       strcmp(path, WEFT_DOCKER_JOINED) == 0;
+}
+
 void docker_serve(int fd, int wake_fd, const char *api, struct log *log)
 {
 	cJSON *answer = cJSON_CreateObject();
@@ -266,13 +273,16 @@ void docker_serve(int fd, int wake_fd, const char *api, struct log *log)
 	SCOPED_ARENA(arena);
 	SCOPED_JSON(call, docker_api_read(fd, &arena, &path));
 	int result = run_call(&client, api, path, call, log, answer, &joined);
+	char wake = WAKE_FOR_PODS;
 
+	if (may_lack_network(path) && !docker_network_keep(api, log))
+		wake = WAKE_FOR_NETWORK_TOO;
 	if (result < 0)
 		json_add_string(answer, "Err", ERR_TEXT(&client.err));
 	text = json_print(answer, &arena);
 	dprintf(fd, "HTTP/1.0 200 OK\r\nContent-Length: %zu\r\n\r\n%s", strlen(text), text);
 	close(fd);
-	if (write(wake_fd, "", 1) < 0 && errno != EAGAIN)
+	if (write(wake_fd, &wake, 1) < 0 && errno != EAGAIN)
 		log_line(log, LOG_WARN, "the sweep process cannot be notified -> continuing");
 	close(wake_fd);
 	if (result == 0 && *joined.path)

@@ -97,6 +97,12 @@ uint64_t docker_asker_find(const char *api, const cJSON *call, const struct dock
 /* Call this when Docker's API has answered. */
 void docker_asker_resume(void);
 
+/* ---- docker_network.c: the network "weft" */
+
+/* Creates the network if Docker lacks it, unless this node has left its cluster. Returns false if
+ * this must be retried, because the agent or Docker does not answer. */
+bool docker_network_keep(const char *api, struct log *log);
+
 /* ---- docker_ports.c: published ports */
 
 void docker_ports_save(const struct docker_id *id, const cJSON *portmap);
@@ -108,8 +114,10 @@ void docker_ports_release(const struct docker_id *id);
 
 /* ---- docker_sweep.c: reconciling the agent's pods with Docker's containers */
 
-/* The main loop of the sweep process. `wake_fd` is a pipe that receives a byte after each driver
- * call. Returns when all writers have closed that pipe, which means that the driver has exited. */
+enum { WAKE_FOR_PODS, WAKE_FOR_NETWORK_TOO };
+
+/* The main loop of the sweep process. `wake_fd` receives one of these bytes after each driver
+ * call. Returns when all writers have closed this pipe, which means that the driver has exited. */
 void docker_sweep(int wake_fd, const char *api, struct log *log);
 
 /* ---- docker_api.c: HTTP exchanges with dockerd */
@@ -123,6 +131,8 @@ cJSON *docker_api_read(int fd, struct arena *arena, const char **ret_word);
 cJSON *docker_api_get(const char *api, const char *before, const char *name, const char *after);
 /* Only sends that request. Returns the socket on which the answer will come, or -1. */
 int docker_api_ask(const char *api, const char *before, const char *name, const char *after);
+/* Sends JSON text, and returns Docker's answer whatever its status, or NULL if there is none. */
+cJSON *docker_api_post(const char *api, const char *path, const char *body);
 /* Subscribes to Docker's events for containers that start, are renamed, or join or leave a network.
  * Returns the socket to read them from, or -1 if we cannot connect to dockerd. */
 int docker_api_watch(const char *api);

@@ -14,7 +14,7 @@
 
 #define EVENTS "{\"event\":[\"connect\",\"disconnect\",\"rename\",\"start\"]}"
 
-enum { MESSAGE_MAX = 4 << 20, READ_MS = 2000 };
+enum { MESSAGE_MAX = 4 << 20, READ_MS = 2000, POST_MS = 20000 };
 
 cJSON *docker_api_read(int fd, struct arena *arena, const char **ret_word)
 {
@@ -56,6 +56,26 @@ cJSON *docker_api_get(const char *api, const char *before, const char *name, con
 		return json;
 	cJSON_Delete(json);
 	return strcmp(status, "404") == 0 ? cJSON_CreateObject() : NULL;
+}
+
+/* We wait longer than for a query, because Docker would carry on after we had given up. */
+cJSON *docker_api_post(const char *api, const char *path, const char *body)
+{
+	int fd = talk_dial(api);
+	const char *status;
+	cJSON *json = NULL;
+	SCOPED_ARENA(arena);
+
+	if (fd < 0)
+		return NULL;
+	if (dprintf(fd,
+		    "POST %s HTTP/1.0\r\nContent-Type: application/json\r\n"
+		    "Content-Length: %zu\r\n\r\n%s",
+		    path, strlen(body), body) > 0 &&
+	    poll(&(struct pollfd){ fd, POLLIN }, 1, POST_MS) > 0)
+		json = docker_api_read(fd, &arena, &status);
+	close(fd);
+	return json;
 }
 
 int docker_api_watch(const char *api)

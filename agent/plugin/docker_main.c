@@ -14,9 +14,8 @@
 #include "io/os/files.h"
 #include "io/os/local_server.h"
 #include "plugin/docker.h"
+#include "weft/paths.h"
 #include "weft/version.h"
-
-#define PLUGINS "/run/docker/plugins"
 
 enum { SYSTEMD_FD = 3 };
 
@@ -41,7 +40,7 @@ static void accept_calls(int listener, int pipe_fd, const char *api, struct log 
 int main(int argc, char **argv)
 {
 	const char *api = argc > 1 ? argv[1] : "/run/docker.sock";
-	struct local_address place = { PLUGINS "/weft.sock" };
+	struct local_address place = { WEFT_DOCKER_SOCKET_PATH };
 	struct err err = { 0 };
 	int listener, calls[2];
 	struct log log;
@@ -56,7 +55,7 @@ int main(int argc, char **argv)
 		 log_style_for(STDERR_FILENO, getenv("JOURNAL_STREAM")));
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGCHLD, SIG_IGN);
-	(void)directory_make(PLUGINS, 0700);
+	(void)directory_make(WEFT_DOCKER_PLUGINS, 0700);
 	(void)directory_make(DOCKER_NETWORK_NOTES, 0700);
 	(void)directory_make(DOCKER_ENDPOINT_NOTES, 0700);
 	listener = getenv("LISTEN_FDS") ? SYSTEMD_FD : local_server_listen(&place, &err);

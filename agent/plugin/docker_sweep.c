@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The sweep reconciles the agent's pods with Docker's endpoints after each driver call and each
  * Docker event. It gives the agent each container's labels and aliases, which Docker reveals only
- * after the start, and removes the pods that Docker no longer has. */
+ * after the start, and removes the pods that Docker no longer has. It also makes sure that each new
+ * dockerd has the network "weft". */
 #include "plugin/docker.h"
 
 #include <errno.h>
@@ -12,6 +13,8 @@
 
 #include "cni-shim/host_veth.h"
 #include "plugin/subnet.h"
+
+#define DOCKERD_PID_FILE "/run/docker.pid"
 
 enum {
 	GATHER_MS = 20,
@@ -28,6 +31,7 @@ struct sweep {
 	/* The modification time of dockerd's pid file, which changes when dockerd restarts. */
 	struct timespec dockerd_since;
 	cJSON *complete; /* for each pod that is up to date, the id of its container */
+	bool may_lack_network;
 };
 
 /* Returns true if dockerd has restarted, judging by its pid file. With Docker's live-restore
@@ -37,10 +41,11 @@ static bool notice_new_dockerd(struct sweep *sweep)
 {
 	struct stat file;
 
-	if (stat("/run/docker.pid", &file) < 0 ||
+	if (stat(DOCKERD_PID_FILE, &file) < 0 ||
 	    memcmp(&file.st_mtim, &sweep->dockerd_since, sizeof(file.st_mtim)) == 0)
 		return false;
 	sweep->dockerd_since = file.st_mtim;
+	sweep->may_lack_network = true;
 	return true;
 }
 
@@ -104,7 +109,7 @@ static bool sweep_pods(struct sweep *sweep)
 {
 	SCOPED_JSON(networks, cJSON_CreateObject());
 	SCOPED_CLIENT(client);
-	const Weft__Local__Status *status = client_status(&client);
+	const Weft__Local__Status *status = client_status_if_running(&client);
 	bool done = status;
 
 	for (size_t i = 0; status && i < status->n_pods; i++) {
@@ -131,6 +136,15 @@ static bool sweep_pods(struct sweep *sweep)
 			done = false;
 	}
 	return done;
+}
+
+/* Returns false if this must be retried. Like sweep_pods(), it leaves a stopped dockerd alone. */
+static bool sweep_network(struct sweep *sweep)
+{
+	if (sweep->may_lack_network)
+		sweep->may_lack_network = access(DOCKERD_PID_FILE, F_OK) == 0 &&
+					  !docker_network_keep(sweep->api, sweep->log);
+	return !sweep->may_lack_network;
 }
 
 /* With live-restore, containers outlive dockerd. The next one must find their interfaces, or it
@@ -176,7 +190,7 @@ static bool read_events(struct sweep *sweep)
 void docker_sweep(int wake_fd, const char *api, struct log *log)
 {
 	SCOPED_JSON(complete, cJSON_CreateObject());
-	struct sweep sweep = { api, log, -1, .complete = complete };
+	struct sweep sweep = { api, log, -1, .complete = complete, .may_lack_network = true };
 	char calls[4096];
 	ssize_t n_calls;
 	bool is_due = true;
@@ -185,6 +199,7 @@ void docker_sweep(int wake_fd, const char *api, struct log *log)
 		struct pollfd fds[] = { { wake_fd, POLLIN }, { -1, POLLIN } };
 
 		is_due = is_due && !sweep_pods(&sweep);
+		is_due |= !sweep_network(&sweep);
 		fds[1].fd = sweep.events_fd;
 		poll(fds, 2, is_due || sweep.events_fd < 0 ? RETRY_MS : -1);
 		poll(NULL, 0, GATHER_MS);
@@ -193,5 +208,7 @@ void docker_sweep(int wake_fd, const char *api, struct log *log)
 		n_calls = read(wake_fd, calls, sizeof(calls));
 		if (n_calls > 0 || notice_new_dockerd(&sweep))
 			is_due = true;
+		if (n_calls > 0 && memchr(calls, WAKE_FOR_NETWORK_TOO, (size_t)n_calls))
+			sweep.may_lack_network = true;
 	} while (n_calls != 0);
 }

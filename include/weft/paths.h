@@ -42,3 +42,9 @@
  * Weft's Kubernetes pod. */
 #define WEFT_POD_DIRECTORY "/run/weft-pod"
 #define WEFT_OBSTACLE_PATH WEFT_POD_DIRECTORY "/obstacle"
+
+/* Where dockerd calls weft-docker. `weftctl init` and `weftctl join` request the URL
+ * WEFT_DOCKER_JOINED there, which is answered when the driver has created the network "weft". */
+#define WEFT_DOCKER_PLUGINS     "/run/docker/plugins"
+#define WEFT_DOCKER_SOCKET_PATH WEFT_DOCKER_PLUGINS "/weft.sock"
+#define WEFT_DOCKER_JOINED      "/Weft.Joined"

@@ -12,15 +12,16 @@ weft-docker - Weft's network driver for Docker
 
 # DESCRIPTION
 
-weft-docker connects Docker containers to Weft through the local agent. To
-create a network that uses it, run:
+weft-docker connects Docker containers to Weft through the local agent. While
+the agent runs and has not left its cluster, weft-docker creates the network
+*weft* whenever Docker lacks it. To create another network, run:
 
 ```
 docker network create -d weft --ipam-driver null NAME
 ```
 
-The driver listens on _/run/docker/plugins/weft.sock_, and systemd starts it
-when Docker first connects. OpenRC starts it together with weftd. With another
+The driver listens on _/run/docker/plugins/weft.sock_. systemd and OpenRC
+start it together with weftd. With another
 init system, start it as root before dockerd. Containers that are already
 running keep working if the driver stops.
 

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from wefttest import names, step
+from wefttest import names, step, wait_until
 from wefttest.journey import steps
 from wefttest.journey.hosts import ROUTER
 
@@ -56,10 +56,47 @@ def test_containers_resolve_outside_names(cluster):
         assert names.ask(steps.Container(host, "web"), "router.lan") == [ROUTER]
 
 
-def test_doctor_names_the_command_for_a_later_runtime(cluster):
-    cluster[0].type("podman network rm weft")
-    findings = json.loads(cluster[0].type("weftctl doctor -o json"))["findings"]
-    cluster[0].type(next(found["command"] for found in findings if found["check"] == "runtimes"))
+def test_network_survives_a_prune(cluster):
+    cluster[0].type("docker stop -t0 web; docker system prune -f\n" +
+                    steps.guide(steps.TUTORIAL, "docker run -d"))
+
+
+def follow_doctor(host, level):
+    findings = json.loads(host.type("weftctl doctor -o json", check=False).stdout)["findings"]
+    found, = [found for found in findings if found["check"] == "runtimes"]
+    assert found["level"] == level
+    host.type(found["command"])
+
+
+def wait_network(host):
+    wait_until(lambda: host.run("docker", "network", "inspect", "-f", "{{.Driver}}", "weft",
+                                check=False).stdout == "weft\n", 60, "Docker's network")
+
+
+def test_doctor_names_the_command_after_podmans_prune(cluster):
+    cluster[0].type("podman system prune -f")
+    follow_doctor(cluster[0], "note")
+
+
+def test_doctor_rejects_a_bridge_of_the_same_name(cluster):
+    host = cluster[0]
+    host.type("podman network rm weft; podman network create weft")
+    follow_doctor(host, "fault")
+    host.type("""docker rm -f web; systemctl stop weftd; docker network rm weft
+                 docker network create weft; systemctl start weftd""")
+    follow_doctor(host, "fault")
+    wait_network(host)
+    steps.start_servers([host])
+
+
+def test_docker_that_is_installed_later_gets_the_network(cluster):
+    """This leaves the host as it would be without Docker, apart from the programs and images."""
+    host = cluster[0]
+    host.type("""docker rm -f web; systemctl stop docker.socket docker weft-docker weftd
+                 rm -r /var/lib/docker/network /var/lib/weft-docker
+                 systemctl start weftd; systemctl start docker""")
+    wait_network(host)
+    steps.start_servers([host])
 
 
 def test_doctor_finds_no_fault(cluster):
@@ -100,6 +137,15 @@ def test_reboots_leave_no_notes_behind(cluster):
 
 def test_upgrade(cluster):
     steps.upgrade(cluster)
+
+
+def test_only_manager_returns_after_a_purge(cluster):
+    """The purge keeps the ledger, and advises installing the package again."""
+    host = cluster[0]
+    host.type("docker rm -f web\n" + steps.guide(steps.UNINSTALL, "apt purge"))
+    steps.install(host)
+    wait_network(host)
+    steps.wait_all_is_well(cluster)
 
 
 def test_purge(cluster):

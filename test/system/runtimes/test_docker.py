@@ -30,8 +30,8 @@ pytestmark = [pytest.mark.slow, pytest.mark.story]
 
 MAC = "02:11:22:33:44:55"
 FLAGS = {"bookworm": [], "trixie": ["--families=v4,v6"], "forky": []}
-CREATE_WEFT = "docker network create -d weft --ipam-driver null weft"
 FRIEND = "name=weft,driver-opt=label.app=friend"
+NETWORKS = "docker network ls --format {{.Name}}"
 CREATE, RUN = "docker network create x -d weft", "docker run --rm --network"
 
 
@@ -42,7 +42,6 @@ def cluster(request):
         for node in made.nodes:
             plugins.start_docker(node)
             type_guide(node, "docker network create")
-            shell(node, CREATE_WEFT)
         run(made.nodes[0], "web", "--network weft -p 8080:80")
         yield made
 
@@ -105,6 +104,15 @@ def restart_dockerd(node, how=signal.SIGKILL):
 def test_container_has_its_name_and_port(cluster, web):
     wait_resolves(cluster.nodes, "web.weft", [web])
     assert_published(cluster, web.node, 8080, web.host_name)
+
+
+def test_network_can_be_used_straight_after_a_prune(cluster, web):
+    n2 = cluster.nodes[1]
+    assert "weft" in shell(n2, "docker network prune -f").split()
+    assert sorted(shell(n2, NETWORKS).split()) == ["bridge", "host", "none", "weft"]
+    assert shell(n2, f"docker network prune -f >&2; {RUN} weft busybox "
+                     "wget -qO- http://web/hostname") == web.host_name
+    type_guide(n2, "docker network create")
 
 
 def test_first_lookup_and_first_connection_succeed(cluster, web):
@@ -378,12 +386,26 @@ def test_without_the_agent_containers_can_end_but_not_start(cluster):
     assert ": wd" not in node.run("ip", "link")
     node.agent.start()
     assert_consistent(node, [])
-    shell(node, "docker network rm weft")
+
+
+def test_network_that_is_removed_without_the_agent_returns_with_it(cluster):
+    """A purge relies on the first half."""
+    node = cluster.nodes[0]
+    node.agent.kill()
+    assert "weft" not in shell(node, f"docker network rm weft >&2; {NETWORKS}").split()
+    node.agent.start()
+    plugins.wait_network(node)
 
 
 def test_node_without_ipv4_refuses_containers(cluster):
     node = cluster.nodes[0]
     node.agent.restart(*node.agent.options_with("--families=v6"))
-    shell(node, CREATE_WEFT)
     assert_refused(node, f"{RUN} weft {SERVER}", "needs IPv4")
     assert_consistent(node, [])
+
+
+def test_network_stays_away_from_a_node_that_has_left(cluster):
+    node = cluster.nodes[1]
+    shell(node, "docker ps -aq | xargs docker rm -f")
+    node.weftctl("leave", "--yes")
+    assert "weft" not in shell(node, f"docker network rm weft >&2; {NETWORKS}").split()

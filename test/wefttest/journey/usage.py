@@ -19,8 +19,7 @@ SLACK_KIB = 256
 def of_processes(host):
     found = {}
     for service in SERVICES:
-        if not (group := host.unit(service, "ControlGroup")):
-            continue  # weft-docker starts only when Docker calls it
+        group = host.unit(service, "ControlGroup")
         for pid in host.run("cat", f"/sys/fs/cgroup{group}/cgroup.procs").split():
             status = pathlib.Path(host.live_path(f"/proc/{pid}/status")).read_text()
             name = status.split()[1]

@@ -123,6 +123,12 @@ def start_docker(node):
                 f"ln -s {releases.programs('trixie')}/docker-compose .docker/cli-plugins/")
     node.driver = Server(node, "setpriv", f"--bounding-set=-all{capabilities}", "weft-docker")
     start_dockerd(node, *["--live-restore"] * (node.number == 2))
+    wait_network(node)
+
+
+def wait_network(node):
+    wait_until(lambda: shell(node, "docker network inspect weft", check=False).returncode == 0, 60,
+               "the driver to create its network")
 
 
 def start_dockerd(node, *flags):

@@ -167,7 +167,7 @@ static bool has_family(const struct route_list *list, uint8_t len)
 /* The priorities that the kernel's ip rules of one family have. */
 struct priorities {
 	uint32_t ours;  /* for marked packets, or 0 if there is no such rule */
-	uint32_t ahead; /* the one that precedes all other programs' rules */
+	uint32_t ahead; /* the one that ours needs in order to precede a full tunnel's */
 };
 
 static void clear_priorities(void *found)
@@ -175,18 +175,23 @@ static void clear_priorities(void *found)
 	*(struct priorities *)found = (struct priorities){ .ahead = PRIORITY_OF_MARK };
 }
 
+/* wg-quick takes all packets by a rule "not fwmark N", and puts one more rule in front of that. We
+ * overtake no other kind of rule, because an administrator may rely on it. */
 static void decode_priority(void *arg, const struct nlmsghdr *message)
 {
+	const struct fib_rule_hdr *header = mnl_nlmsg_get_payload(message);
 	const struct nlattr *at[FRA_PROTOCOL + 1];
 	struct priorities *found = arg;
 	uint32_t priority;
 
-	attr_table(message, sizeof(struct fib_rule_hdr), at, FRA_PROTOCOL + 1);
+	attr_table(message, sizeof(*header), at, FRA_PROTOCOL + 1);
 	priority = attr_u32(at[FRA_PRIORITY], 0);
-	if (at[FRA_FWMARK] && attr_u32(at[FRA_TABLE], 0) == ROUTING_TABLE)
+	if (!at[FRA_FWMARK])
+		return;
+	if (attr_u32(at[FRA_TABLE], 0) == ROUTING_TABLE)
 		found->ours = priority;
-	else if (priority > 1 && priority <= found->ahead)
-		found->ahead = priority - 1;
+	else if (header->flags & FIB_RULE_INVERT && priority > 2 && priority <= found->ahead)
+		found->ahead = priority - 2;
 }
 
 static struct priorities read_priorities(struct access_pass *pass, uint8_t len)

@@ -145,6 +145,18 @@ def test_trace_looks_routes_up_with_the_mark(rig):
     tracing.assert_dropped_at(report, rig.n2, "rp_filter")
 
 
+def test_administrators_ip_rule_comes_first(rig):
+    def is_prohibited():
+        said = rig.mail.run("ping", "-c1", "-W1", OUTSIDE, check=False).stdout
+        return "filtered" in said or NotYet(said)
+    rig.n2.ip(f"rule add priority 100 to {OUTSIDE} prohibit")
+    try:
+        add_container(rig.n2, "late", "shop").remove()  # makes the agent look at its rules
+        wait_until(is_prohibited, 10, "the rule to refuse the ping")
+    finally:
+        rig.n2.ip("rule del priority 100")
+
+
 @pytest.mark.slow
 def test_beside_a_full_tunnel(rig):
     """wg-quick puts its ip rules in front of all others."""

@@ -14,6 +14,7 @@ from wefttest.context import SOURCE
 
 TESTS = pathlib.Path(SOURCE, "test")
 TITLE = re.compile(r"^=== (.*)\n", re.M)
+blessed = []  # what a guest writes stays in its memory, so the runner sends these to the host
 
 
 def masked(text):
@@ -52,6 +53,12 @@ def load(path):
     return dict(zip(parts[1::2], parts[2::2]))
 
 
+def save(path, title, text):
+    pinned = load(path) | {title: text}
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text("".join(f"=== {one}\n{pinned[one]}" for one in pinned), "utf-8")
+
+
 def compare(test_file, title, text):
     __tracebackhide__ = True
     path = path_for(test_file)
@@ -60,9 +67,8 @@ def compare(test_file, title, text):
     if pinned.get(title) == text:
         return
     if is_blessing():
-        pinned[title] = text
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text("".join(f"=== {one}\n{pinned[one]}" for one in pinned), "utf-8")
+        save(path, title, text)
+        blessed.append((str(path), title, text))
         return
     diff = difflib.unified_diff(pinned.get(title, "").splitlines(True), text.splitlines(True),
                                 os.path.relpath(path, SOURCE), "now")

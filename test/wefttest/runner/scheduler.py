@@ -16,6 +16,7 @@ With --pdb or --setup-show the tests run in this process, one after another and 
 import gc
 import json
 import os
+import pathlib
 import select
 import signal
 import sys
@@ -24,14 +25,14 @@ import traceback
 
 import pytest
 
-from wefttest import SOURCE, Skip, owned
+from wefttest import SOURCE, Skip, owned, screens
 from wefttest.place import why_no_namespaces
 from wefttest.runner import guard, selection
 from wefttest.runner.output import WorkerOutput
 from wefttest.vm import guest
 from wefttest.wait import idle_s
 
-REPORT, PROBLEM = "weft-report ", "weft-problem "
+REPORT, PROBLEM, SCREEN = "weft-report ", "weft-problem ", "weft-screen "
 GRACE_S = 60  # beyond the limits of a job's tests, for a worker that does not react to them
 LOOK_S = 2  # between two looks at how busy the machine is
 OVERBOOKED = 3  # the most that may be booked, as a multiple of the cores
@@ -93,6 +94,8 @@ class ReportWriter:
         self.pipe.flush()
 
     def pytest_runtest_logreport(self, report):
+        while guest.EMULATED and screens.blessed:
+            self.write(SCREEN, screens.blessed.pop(0))
         if report.passed and not self.config.option.reportchars.strip("N"):
             report.sections = []  # nobody reads this output
         self.write(REPORT, self.config.hook.pytest_report_to_serializable(config=self.config,
@@ -191,6 +194,9 @@ class Job:
                 if report.skipped:
                     report.longrepr = tuple(report.longrepr)  # JSON has made it a list
                 reports.get(report.nodeid, []).append(report)  # a guest may add a story's steps
+            elif line.startswith(SCREEN):
+                path, title, text = json.loads(line.removeprefix(SCREEN))
+                screens.save(pathlib.Path(path), title, text)
             elif line.startswith(PROBLEM):
                 problems.append(json.loads(line.removeprefix(PROBLEM)))
             elif line:

@@ -33,6 +33,7 @@ SLOW_NEEDS = {
     "doctor": [("ufw",)],
     "encrypt": [("wireguard",)],
     "firewall": [("ufw firewalld",)],
+    "host": [("wireguard",)],
     "image": [("push registry",)],
     "install": [("deb boot tarball",)],
     "journey": [("compose tarball",), ("podman", "test/tools/build-runtimes")],

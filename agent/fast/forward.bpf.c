@@ -15,6 +15,7 @@
 #include "fast/cache.bpf.h"
 #include "fast/receipt.bpf.h"
 #include "fast/vxlan.bpf.h"
+#include "weft/marks.h"
 
 /* How long an entry lasts. That is also how long a change that the agent does not report takes to
  * reach a flow. UDP gets less, because kube-proxy moves a UDP flow to a new backend by deleting its
@@ -222,7 +223,7 @@ INLINE void remove_our_mark(struct __sk_buff *skb)
 {
 	struct receipt *receipt = receipt_of(skb);
 
-	skb->mark = 0;
+	skb->mark &= ~MARK_FIELD;
 	if (receipt)
 		receipt->had_mark = true;
 }
@@ -232,7 +233,7 @@ SEC("tc") int weft_to_link(struct __sk_buff *skb)
 {
 	struct packet test = { 0 };
 
-	if (skb->mark == EBPF_MARK_KEEP_SLOW)
+	if ((skb->mark & MARK_FIELD) == MARK_KEEP_SLOW)
 		remove_our_mark(skb);
 	if (!is_left_to_underlay(skb))
 		return skb->tc_index

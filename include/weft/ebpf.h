@@ -13,7 +13,7 @@
 #include <stdbool.h>
 
 /* The version of the layouts in this file. The agent rejects programs with a different version. */
-#define EBPF_VERSION 5
+#define EBPF_VERSION 6
 
 enum { EBPF_DOUBTS = 4096, EBPF_VETHS = 4096, EBPF_CPUS = 1024 }; /* all must be powers of two */
 
@@ -23,10 +23,6 @@ enum {
 	EBPF_WATCH_PRIORITY = 0x77640000, /* remember how the kernel encapsulates this packet */
 	EBPF_TEST_PRIORITY = 0x77650000,  /* encapsulate this packet in the same way */
 };
-
-/* The programs learn nothing from a packet that has any mark. Weft's rules set this one for that
- * purpose alone, and the programs remove it again. */
-enum { EBPF_MARK_KEEP_SLOW = 0x59 };
 
 struct ebpf_node {
 	__u32 range, range_size; /* the pod range, in host byte order */

@@ -405,7 +405,7 @@ def check_marks(nodes, client, far):
 
 def check_routing_by_marks(nodes, client, far):
     """A host with two uplinks copies conntrack's marks to the packets, and routes by them."""
-    node, rules = client.node, [f"fwmark {1 << bit}/{1 << bit} unreachable" for bit in range(8)]
+    node, rules = client.node, [f"fwmark {1 << bit}/{1 << bit} unreachable" for bit in range(32)]
     node.nft("table inet uplinks { chain c { type filter hook prerouting priority mangle; "
              "meta mark set ct mark; }; }")
     node.ip("\n".join(f"rule add {rule}" for rule in rules))

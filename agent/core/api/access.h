@@ -25,18 +25,6 @@ enum {
 	CLIENT_MTU = IP6_MTU_MIN,
 };
 
-/* Firewall marks for packets from a pod that may use a route to a LAN. On the pod's node,
- * MARK_TO_GATEWAY selects the routing table that leads to the gateway node. There, MARK_AT_GATEWAY
- * lets the packet through the firewall. The marks are removed afterwards, and avoid the bits that
- * kube-proxy, portmap, Calico, Cilium and Tailscale use. */
-enum { MARK_TO_GATEWAY = 0x57, MARK_AT_GATEWAY = 0x58 };
-/* The mark of a packet for a Kubernetes Node's own address. It takes only the lowest byte, because
- * kube-proxy's bit must survive. 0x59 belongs to the fast path. */
-enum { MARK_TO_NODE = 0x5a, MARK_TO_NODE_BITS = 0xff };
-
-/* The conntrack labels of flows through the front node. 118 and 119 belong to the fast path. */
-enum { CT_LABEL_EXIT = 116, CT_LABEL_VISIT = 117 };
-
 /* ---- the entries that the ledger stores */
 
 /* The feature that a ledger entry configures. The numbers are sent between nodes, so they must not

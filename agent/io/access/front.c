@@ -121,7 +121,7 @@ static void add_from_pods(struct table_draft *draft)
 	table_add_verdict(draft, rule, NF_ACCEPT, "a visitor is answered through the front node");
 	accept_answers(draft);
 	rule = table_new_rule(draft);
-	nft_match_mark_bits(rule, MARK_TO_NODE_BITS, MARK_AT_GATEWAY);
+	nft_match_mark(rule, MARK_AT_GATEWAY);
 	table_add_verdict(draft, rule, NF_ACCEPT, "a client leaves here");
 	FOR_EACH_FAMILY (len, draft->pass->want)
 		table_add_goto(draft, match_set(draft, IP_SADDR, "senders", len), "exit",
@@ -323,7 +323,7 @@ void front_let_client_out(struct table_draft *draft, const struct want_client *c
 	if (!client->has_exit)
 		return;
 	rule = table_new_rule(draft);
-	nft_match_mark_bits(rule, MARK_TO_NODE_BITS, MARK_AT_GATEWAY);
+	nft_match_mark(rule, MARK_AT_GATEWAY);
 	table_add_verdict(draft, rule, NF_ACCEPT, "its exit");
 }
 

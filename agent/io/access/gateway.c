@@ -209,21 +209,23 @@ static struct priorities read_priorities(struct access_pass *pass, uint8_t len)
 	return found;
 }
 
+static void put_mark_rule(struct netlink_batch *batch, uint16_t type, uint8_t len,
+			  uint32_t priority, enum packet_mark mark)
+{
+	struct nlmsghdr *rule = rtnl_put_rule(batch, type, (struct ip_prefix){ .ip.len = len },
+					      ROUTING_TABLE, priority);
+
+	mnl_attr_put_u32(rule, FRA_FWMARK, mark);
+	mnl_attr_put_u32(rule, FRA_FWMASK, MARK_FIELD);
+	netlink_batch_tolerate(batch, type == RTM_NEWRULE ? EEXIST : ENOENT);
+}
+
 static void put_mark_rules(struct netlink_batch *batch, uint16_t type, uint8_t len,
 			   uint32_t priority)
 {
-	struct ip_prefix any = { .ip.len = len };
-	struct nlmsghdr *to_nodes;
-
-	mnl_attr_put_u32(rtnl_put_rule(batch, type, any, ROUTING_TABLE, priority), FRA_FWMARK,
-			 MARK_TO_GATEWAY);
-	netlink_batch_tolerate(batch, type == RTM_NEWRULE ? EEXIST : ENOENT);
-	if (len != 4)
-		return;
-	to_nodes = rtnl_put_rule(batch, type, any, ROUTING_TABLE, priority);
-	mnl_attr_put_u32(to_nodes, FRA_FWMARK, MARK_TO_NODE);
-	mnl_attr_put_u32(to_nodes, FRA_FWMASK, MARK_TO_NODE_BITS);
-	netlink_batch_tolerate(batch, type == RTM_NEWRULE ? EEXIST : ENOENT);
+	put_mark_rule(batch, type, len, priority, MARK_TO_GATEWAY);
+	if (len == 4)
+		put_mark_rule(batch, type, len, priority, MARK_TO_NODE);
 }
 
 /* Adds or removes our ip rules. Two send marked packets to our routing table. The third lets any
@@ -279,7 +281,7 @@ static struct nftnl_rule *match_mark(const struct table_draft *draft, uint32_t m
 {
 	struct nftnl_rule *rule = table_new_rule(draft);
 
-	nft_match_meta_u32(rule, NFT_META_MARK, NFT_CMP_EQ, mark);
+	nft_match_mark(rule, mark);
 	return rule;
 }
 
@@ -391,7 +393,7 @@ static void add_unmarking(struct table_draft *draft, uint32_t mark)
 {
 	struct nftnl_rule *rule = match_mark(draft, mark);
 
-	nft_set_mark(rule, 0);
+	nft_set_mark(rule, MARK_NONE);
 	table_add_verdict(draft, rule, NF_ACCEPT, "the mark has done its work");
 }
 

@@ -44,8 +44,8 @@ static void add_marking(struct table_draft *draft)
 	nft_load_address(rule, IP_DADDR, 4, NFT_REG_1);
 	nft_look_up(rule, NODES_SET, false);
 	nft_match_direction(rule, IP_CT_DIR_ORIGINAL);
-	nft_match_mark_bits(rule, MARK_TO_NODE_BITS, 0);
-	nft_set_mark_bits(rule, MARK_TO_NODE_BITS, MARK_TO_NODE);
+	nft_match_mark(rule, MARK_NONE);
+	nft_set_mark(rule, MARK_TO_NODE);
 	table_add_rule(draft, rule, "a Node behind NAT");
 }
 
@@ -64,7 +64,7 @@ void nodes_add_rules(struct table_draft *draft, struct address_list addresses)
 	add_marking(draft);
 	table_add_hook(draft, "finish", "filter", NF_INET_POST_ROUTING, NF_IP_PRI_FILTER);
 	rule = table_new_rule(draft);
-	nft_match_mark_bits(rule, MARK_TO_NODE_BITS, MARK_TO_NODE);
+	nft_match_mark(rule, MARK_TO_NODE);
 	nft_match_link(rule, NFT_META_OIFNAME, NFT_CMP_NEQ, WEFT_WG_NAME);
 	table_add_verdict(draft, rule, NF_DROP, "these packets leave only encrypted");
 }

@@ -179,7 +179,7 @@ static void match_mark_as_iptables(struct nftnl_rule *rule, uint32_t mark)
 	struct nftnl_expr *expr = nft_add_expr(rule, "match");
 
 	info->mark = mark;
-	info->mask = UINT32_MAX;
+	info->mask = MARK_FIELD;
 	nftnl_expr_set_str(expr, NFTNL_EXPR_MT_NAME, "mark");
 	nftnl_expr_set_u32(expr, NFTNL_EXPR_MT_REV, 1);
 	nftnl_expr_set(expr, NFTNL_EXPR_MT_INFO, info, size);
@@ -216,7 +216,7 @@ static void put_line(struct netlink_batch *batch, const struct opening *opening,
 	if (is_by_mark && firewall_chain_is_iptables(chain))
 		match_mark_as_iptables(rule, MARK_AT_GATEWAY);
 	else if (is_by_mark)
-		nft_match_meta_u32(rule, NFT_META_MARK, NFT_CMP_EQ, MARK_AT_GATEWAY);
+		nft_match_mark(rule, MARK_AT_GATEWAY);
 	if (line->row == ALLOWED && line->source->len > 0) {
 		nft_load_address(rule, IP_SADDR, line->source->ip.len, NFT_REG_1);
 		nft_compare_prefix(rule, NFT_CMP_EQ, *line->source);

@@ -21,6 +21,7 @@
 #include <string.h>
 
 #include "core/api/access.h"
+#include "weft/marks.h"
 
 struct firewall_range firewall_range_of(const struct firewall_want *want, size_t family)
 {

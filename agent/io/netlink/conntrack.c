@@ -15,6 +15,7 @@
 
 #include "base/vec.h"
 #include "base/xalloc.h"
+#include "weft/marks.h"
 
 enum { CTNETLINK = NFNL_SUBSYS_CTNETLINK << 8, DELETIONS_MAX = 64 /* the most sent at once */ };
 

@@ -479,33 +479,28 @@ void nft_match_wildcard_socket(struct nftnl_rule *rule)
 	nft_compare(rule, NFT_CMP_EQ, &(uint8_t){ 1 }, 1);
 }
 
-static void store_mark(struct nftnl_rule *rule)
-{
-	struct nftnl_expr *expr = nft_add_expr(rule, "meta");
-
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_META_KEY, NFT_META_MARK);
-	nftnl_expr_set_u32(expr, NFTNL_EXPR_META_SREG, NFT_REG_1);
-}
-
-void nft_set_mark(struct nftnl_rule *rule, uint32_t mark)
-{
-	nft_load_constant(rule, &mark, sizeof(mark));
-	store_mark(rule);
-}
-
-void nft_match_mark_bits(struct nftnl_rule *rule, uint32_t bits, uint32_t value)
+static void match_mark_bits(struct nftnl_rule *rule, uint32_t bits, uint32_t value)
 {
 	nft_load_meta(rule, NFT_META_MARK, NFT_REG_1);
 	nft_mask(rule, NFT_REG_1, &bits, sizeof(bits));
 	nft_compare(rule, NFT_CMP_EQ, &value, sizeof(value));
 }
 
-void nft_set_mark_bits(struct nftnl_rule *rule, uint32_t bits, uint32_t value)
+void nft_match_mark(struct nftnl_rule *rule, enum packet_mark mark)
 {
+	match_mark_bits(rule, MARK_FIELD, mark);
+}
+
+void nft_set_mark(struct nftnl_rule *rule, enum packet_mark mark)
+{
+	struct nftnl_expr *expr;
+
 	nft_load_meta(rule, NFT_META_MARK, NFT_REG_1);
-	nftnl_expr_set(nft_mask(rule, NFT_REG_1, &(uint32_t){ ~bits }, sizeof(bits)),
-		       NFTNL_EXPR_BITWISE_XOR, &value, sizeof(value));
-	store_mark(rule);
+	nftnl_expr_set_u32(nft_mask(rule, NFT_REG_1, &(uint32_t){ ~MARK_FIELD }, 4),
+			   NFTNL_EXPR_BITWISE_XOR, mark);
+	expr = nft_add_expr(rule, "meta");
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_META_KEY, NFT_META_MARK);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_META_SREG, NFT_REG_1);
 }
 
 /* The kernel keeps a connection's 128 labels as a bitmap in its own byte order. */
@@ -513,7 +508,7 @@ struct ct_labels {
 	unsigned long words[128 / (8 * sizeof(long))];
 };
 
-static struct ct_labels only_label(unsigned label)
+static struct ct_labels only_label(enum ct_label label)
 {
 	struct ct_labels labels = { 0 };
 
@@ -521,7 +516,7 @@ static struct ct_labels only_label(unsigned label)
 	return labels;
 }
 
-void nft_match_ct_label(struct nftnl_rule *rule, unsigned label)
+void nft_match_ct_label(struct nftnl_rule *rule, enum ct_label label)
 {
 	struct ct_labels labels = only_label(label);
 
@@ -530,7 +525,7 @@ void nft_match_ct_label(struct nftnl_rule *rule, unsigned label)
 	nft_compare(rule, NFT_CMP_NEQ, &(struct ct_labels){ 0 }, sizeof(labels));
 }
 
-void nft_add_ct_label(struct nftnl_rule *rule, unsigned label)
+void nft_add_ct_label(struct nftnl_rule *rule, enum ct_label label)
 {
 	struct ct_labels labels = only_label(label);
 	struct nftnl_expr *expr;
@@ -564,9 +559,7 @@ void nft_flip_tcp_numbers(struct nftnl_rule *rule)
 
 void nft_match_marked(struct nftnl_rule *rule)
 {
-	uint32_t bit = 0x4000; /* kube-proxy's "masquerade this packet" mark, in all its modes */
-
-	nft_match_mark_bits(rule, bit, bit);
+	match_mark_bits(rule, MARK_BIT_OF_KUBE_PROXY, MARK_BIT_OF_KUBE_PROXY);
 }
 
 void nft_match_tcp_flags(struct nftnl_rule *rule, uint8_t mask, uint32_t op, uint8_t flags)

@@ -19,6 +19,7 @@
 #include "base/bytes.h"
 #include "core/api/types.h"
 #include "io/netlink/netlink.h"
+#include "weft/marks.h"
 
 /* ---- requests and transactions */
 
@@ -223,12 +224,11 @@ void nft_match_unfragmented(struct nftnl_rule *rule, uint8_t len);
 /* Matches if the packet is for a local socket that is bound to all addresses. */
 void nft_match_wildcard_socket(struct nftnl_rule *rule);
 void nft_match_meta_u32(struct nftnl_rule *rule, uint32_t key, uint32_t op, uint32_t value);
-void nft_set_mark(struct nftnl_rule *rule, uint32_t mark);
-/* These compare and set only the given bits of the mark. */
-void nft_match_mark_bits(struct nftnl_rule *rule, uint32_t bits, uint32_t value);
-void nft_set_mark_bits(struct nftnl_rule *rule, uint32_t bits, uint32_t value);
-void nft_match_ct_label(struct nftnl_rule *rule, unsigned label);
-void nft_add_ct_label(struct nftnl_rule *rule, unsigned label); /* No rule can remove one. */
+/* These compare and set Weft's field of the mark, and leave the other bits alone. */
+void nft_match_mark(struct nftnl_rule *rule, enum packet_mark mark);
+void nft_set_mark(struct nftnl_rule *rule, enum packet_mark mark);
+void nft_match_ct_label(struct nftnl_rule *rule, enum ct_label label);
+void nft_add_ct_label(struct nftnl_rule *rule, enum ct_label label); /* No rule can remove one. */
 /* Inverts the highest bit of TCP's sequence and acknowledgement numbers. */
 void nft_flip_tcp_numbers(struct nftnl_rule *rule);
 /* Matches packets that kube-proxy has marked for masquerading. */

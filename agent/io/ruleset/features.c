@@ -29,7 +29,7 @@ static void put_sample(struct netlink_batch *batch, enum nft_part part)
 	if (part == NFT_PART_CONNTRACK) {
 		nft_match_direction(rule, 0);
 	} else if (part == NFT_PART_CT_LABEL) {
-		nft_match_ct_label(rule, 0);
+		nft_match_ct_label(rule, CT_LABEL_MISLED);
 	} else if (part == NFT_PART_NAT) {
 		nft_add_expr(rule, "masq");
 	} else if (part == NFT_PART_ADDRESS_NAT) {

@@ -26,7 +26,6 @@
 #include "base/array.h"
 #include "io/ruleset/ruleset.h"
 #include "weft/containers.h"
-#include "weft/ebpf.h"
 #include "weft/net.h"
 
 /* ---- conditions: a set, chain or rule exists only while all of its conditions hold */
@@ -382,7 +381,7 @@ enum keyword {
 	DNAT_TO_NODE,     /* DNAT to the node's overlay address */
 	DNAT_TO_WEFT_DNS, /* takes OVERLAY_IP or LOOPBACK as the new destination */
 	/* Statements for the fast path. */
-	KEEP_SLOW, /* gives the packet a mark, unless it has one other than the operand */
+	KEEP_SLOW, /* sets MARK_KEEP_SLOW, unless Weft's mark is another than the operand */
 	MISLEAD,   /* moves TCP's numbers by 2 GiB; doing it twice restores them */
 	ADD_LABEL,
 	/* Statements for relays and probes. REFLECT, RESTORE_PROBE_PORT and SET_... edit each
@@ -404,12 +403,11 @@ enum { IS = NFT_CMP_EQ, NOT = NFT_CMP_NEQ, STEPS_MAX = 7, BUSY_MS = 2000 };
  * resolver forwards at once, and must fit into weft-dns's queue (dns/main.c) several times. */
 enum { DNS_PER_SECOND = 1000, DNS_AT_ONCE = 1024 };
 enum { DNS_PACKET_MAX = 511 }; /* also a mask; a query with the longest name has under 400 bytes */
-/* Conntrack labels of the TCP connections that may take the fast path. A conntrack mark would not
- * do, because many hosts copy it to the packets, and route by it. */
-enum { MISLED = 118, CLOSING = 119 };
 
 struct step {
-	uint8_t keyword, operand, op; /* `op` is IS (the default) or NOT, which negates a match */
+	uint8_t keyword;
+	uint32_t operand;
+	uint8_t op; /* IS (the default) or NOT, which negates a match */
 	unsigned when;
 	const char *chain;
 };
@@ -513,7 +511,7 @@ static const struct row {
 	  { { TCP_WITH, TH_SYN | TH_ACK }, { SADDR, RANGE }, { DADDR, RANGE }, { MISLEAD } } },
 	{ "after_conntrack", "restore them", FAST_PATH | DUAL,
 	  { { TCP_WITH, TH_SYN | TH_ACK }, { SADDR, RANGE }, { DADDR, RANGE }, { MISLEAD },
-	    { ADD_LABEL, MISLED } } },
+	    { ADD_LABEL, CT_LABEL_MISLED } } },
 
 	/* A member's source address proves nothing on a link where anybody can write it, such as a
 	 * public link or Docker's bridge. Before reassembly, fragments could hide the port. */
@@ -723,11 +721,12 @@ static const struct row {
 	/* If conntrack missed the last ACK, it would take a new connection with the same ports for
 	 * the end of this one. */
 	{ "forward", "a connection begins to close", FAST_PATH,
-	  { { TCP_WITH, TH_FIN }, { CT_LABEL, MISLED }, { ADD_LABEL, CLOSING } } },
+	  { { TCP_WITH, TH_FIN }, { CT_LABEL, CT_LABEL_MISLED },
+	    { ADD_LABEL, CT_LABEL_CLOSING } } },
 	{ "forward", "conntrack must see it close", FAST_PATH,
-	  { { CT_LABEL, CLOSING }, { KEEP_SLOW } } },
+	  { { CT_LABEL, CT_LABEL_CLOSING }, { KEEP_SLOW } } },
 	{ "forward", "conntrack may miss packets", FAST_PATH,
-	  { { CT_LABEL, MISLED }, { ACCEPT } } },
+	  { { CT_LABEL, CT_LABEL_MISLED }, { ACCEPT } } },
 	{ "forward", "conntrack follows the sequence numbers", FAST_PATH | DUAL,
 	  { { TCP_WITH, TH_ACK }, { DADDR, RANGE }, { KEEP_SLOW } } },
 
@@ -1431,7 +1430,7 @@ static void add_mark_match(struct nftnl_rule *rule, const struct step *step)
 	if (step->keyword == KUBE_MARK)
 		nft_match_marked(rule);
 	else
-		nft_match_meta_u32(rule, NFT_META_MARK, IS, MARK_AT_GATEWAY);
+		nft_match_mark(rule, MARK_AT_GATEWAY);
 }
 
 static void add_conntrack_match(struct nftnl_rule *rule, const struct step *step)
@@ -1521,8 +1520,8 @@ static void add_fast_path_statement(struct nftnl_rule *rule, const struct step *
 		nft_add_ct_label(rule, step->operand);
 		break;
 	case KEEP_SLOW:
-		nft_match_meta_u32(rule, NFT_META_MARK, IS, step->operand);
-		nft_set_mark(rule, EBPF_MARK_KEEP_SLOW);
+		nft_match_mark(rule, step->operand);
+		nft_set_mark(rule, MARK_KEEP_SLOW);
 		break;
 	default:
 		assert(false && "not a statement for the fast path");

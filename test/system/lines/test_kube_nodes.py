@@ -134,7 +134,7 @@ def test_nothing_leaks_while_the_rule_is_missing(net):
     """systemd-networkd removes other programs' rules when it starts."""
     n1, n2, *_ = net.nodes
     n1.agent.process.send_signal(signal.SIGSTOP)
-    n1.ip("rule del fwmark 0x5a/0xff")
+    n1.ip("rule del fwmark 0x5a000000/0xff000000")
     with Tcpdump(n1, f"dst {n2.address} and port 80") as leaving:
         traffic.assert_verdicts([Dial(n1, n1.client)], [Dial(n1.client, n2)])
         n1.run("ping", "-c1", "-W1", n2.address, check=False)

@@ -256,7 +256,7 @@ def test_exit_reaches_nothing_of_its_gateway(net):
     n3.run("wg", "set", "weft-wg", "peer", key, "allowed-ips",
            ",".join([*allowed, "172.31.0.0/16", "169.254.169.254/32"]))
     n3.nft("""table ip forge { chain marking { type filter hook prerouting priority 50
-        ip daddr { 172.31.0.0/16, 169.254.169.254 } meta mark set 0x57; }; }""")
+        ip daddr { 172.31.0.0/16, 169.254.169.254 } meta mark set 0x57000000; }; }""")
     traffic.assert_verdicts([control], [
         Dial(net.shop, n1, "udp/53"), *(Dial(net.shop, n1.site.router, "udp/80", address)
                                         for address in (n1.site.gateway, "169.254.169.254"))])

@@ -29,7 +29,7 @@ void lan_address_lost(struct route_ctx *ctx)
 		out_log(ctx->out, TRACE_INFO,
 			"this node may be on another network now -> no unencrypted traffic until "
 			"a member reaches it directly");
-	ctx->nat.door = (struct uid){ 0 };
+	ctx->nat.public_node = (struct uid){ 0 };
 	set_proven(ctx, false);
 }
 

@@ -78,7 +78,7 @@ struct endpoint nat_first_endpoint(const struct route_ctx *ctx, const struct mem
  * All nodes send from the same port, and a router gives its mapping to whoever sends first. After
  * a restart of the router that could be us. A distant home's packets for the forwarded port would
  * then come here, and that home would lose its only public node. So we leave the internet to that
- * node, the "door", which relays for us across the LAN.
+ * node, which relays for us across the LAN.
  */
 
 /* Whether we have no way to the internet but the router that has this address. From inside a home,
@@ -94,37 +94,38 @@ static bool is_inside(const struct route_ctx *ctx, struct ip router)
 	return ip_is_private(&own) || ip_eq(&own, &router);
 }
 
-static void set_door(struct route_ctx *ctx, struct uid door)
+static void set_public_node(struct route_ctx *ctx, struct uid node)
 {
-	if (uid_eq(&door, &ctx->nat.door))
+	if (uid_eq(&node, &ctx->nat.public_node))
 		return;
-	ctx->nat.door = door;
+	ctx->nat.public_node = node;
 	for (size_t i = 0; i < ctx->peers.n; i++)
 		paths_refresh(ctx, ctx->peers.items[i]);
 }
 
-/* We keep a door whose public address changes, since that is when the mappings are at stake. */
+/* We keep a public node whose address changes, since that is when the mappings are at stake. */
 void nat_follow_record(struct route_ctx *ctx, const struct uid *uid, const struct member_body *body)
 {
 	struct ip outer = body ? endpoint_ip(&body->outer) : (struct ip){ 0 };
 	bool is_own = uid_eq(uid, &ctx->settings->uid);
-	bool is_door = body && !body->behind_nat && ip_is_public(&outer);
+	bool is_public = body && !body->behind_nat && ip_is_public(&outer);
 
 	/* A new connection tells us our outer address, but leaves the port to a guess. */
 	if (is_own && body && !endpoint_eq(&body->outer, &ctx->nat.observed))
 		ctx->nat.observe_at =
 			instant_min(ctx->nat.observe_at, route_in_ms(ctx, OBSERVE_MS / 10));
-	if (is_own ? is_door : uid_eq(uid, &ctx->nat.door) && (!body || body->behind_nat))
-		set_door(ctx, (struct uid){ 0 });
-	else if (!is_own && is_door && uid_is_zero(&ctx->nat.door) && is_inside(ctx, outer))
-		set_door(ctx, *uid);
+	if (is_own ? is_public : uid_eq(uid, &ctx->nat.public_node) && (!body || body->behind_nat))
+		set_public_node(ctx, (struct uid){ 0 });
+	else if (!is_own && is_public && uid_is_zero(&ctx->nat.public_node) &&
+		 is_inside(ctx, outer))
+		set_public_node(ctx, *uid);
 }
 
 bool nat_is_reserved(const struct route_ctx *ctx, const struct endpoint *to)
 {
 	struct ip ip = endpoint_ip(to);
 
-	return !uid_is_zero(&ctx->nat.door) && ip.len == 4 && ip_is_public(&ip);
+	return !uid_is_zero(&ctx->nat.public_node) && ip.len == 4 && ip_is_public(&ip);
 }
 
 /* ---- discovering this node's external address */
@@ -201,7 +202,7 @@ void nat_run(struct route_ctx *ctx)
 	if (ctx->nat.is_behind != node_is_behind_nat(ctx->node)) {
 		ctx->nat.is_behind = !ctx->nat.is_behind;
 		ctx->nat.observe_at = ctx->out->now;
-		ctx->nat.door = (struct uid){ 0 };
+		ctx->nat.public_node = (struct uid){ 0 };
 		wg_address_changed(ctx);
 		peers_follow_all(ctx);
 		route_underlay_changed(ctx);

@@ -579,7 +579,7 @@ struct nat {
 	struct endpoint observed; /* the last answer */
 	struct uid asked; /* the node that we have asked for our address and port outside the NAT */
 	/* The node in our own home to which the router forwards Weft's ports, or zero. */
-	struct uid door;
+	struct uid public_node;
 };
 
 /* Whether this node or the peer is behind NAT. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The doors of io/os/local_server.h other than root's socket: one for a group, one over HTTP. */
+/* The sockets of io/os/local_server.h other than root's: one for a group, one for HTTP. */
 #include <errno.h>
 #include <fcntl.h>
 #include <grp.h>

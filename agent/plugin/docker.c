@@ -32,9 +32,9 @@ int docker_describe(const char *api, const cJSON *network, const cJSON *containe
 
 	*sandbox = sandbox_of(endpoint->status, endpoint->pod, pod->netns, own.is_internal);
 	if (container && !docker_is_on_others(container, network))
-		sandbox->gateway = GATEWAY_WEFT;
+		sandbox->default_route = DEFAULT_ROUTE_WEFT;
 	else if (container && (networks = docker_api_get(api, "/", "networks", "")))
-		sandbox->gateway = docker_decode_bridges(container, networks, pod);
+		sandbox->default_route = docker_decode_bridges(container, networks, pod);
 	if (docker_notes_read(&endpoint->id, NOTE_OWN_DNS, (char[NOTE_SIZE]){ 0 }))
 		plugin_add_label(pod, LABEL_RESOLVER, RESOLVER_CUSTOM);
 	if (network) {
@@ -180,7 +180,7 @@ static int join_endpoint(struct client *client, const char *api, const cJSON *ca
 		return -EINVAL;
 	/* For all we know, the ports are in use because the container's own bridge has them. */
 	if (docker_ports_follow(client, &endpoint, log) < 0 &&
-	    endpoint.sandbox.gateway != GATEWAY_UNKNOWN)
+	    endpoint.sandbox.default_route != DEFAULT_ROUTE_UNKNOWN)
 		return -EINVAL;
 	*ret = endpoint.sandbox;
 	hide_subnet(ret);

@@ -351,7 +351,7 @@ static int publish(struct client *client, const struct docker_endpoint *endpoint
 	if (result == 0 && portmap)
 		write_portmap(note, portmap);
 	/* A bridge that has yet to open these ports would fail if we held them. */
-	if (result == 0 && endpoint->sandbox.gateway != GATEWAY_UNKNOWN)
+	if (result == 0 && endpoint->sandbox.default_route != DEFAULT_ROUTE_UNKNOWN)
 		start_port_process(endpoint, &bindings, door, note, log);
 	for (size_t i = 0; i < bindings.n; i++)
 		close(bindings.items[i].fd);
@@ -384,7 +384,8 @@ int docker_ports_follow(struct client *client, const struct docker_endpoint *end
 	SCOPED_POD(without_ports, endpoint->id.pod);
 	int lock = docker_notes_lock(), note = open_note(&endpoint->id, 0), result = 0;
 
-	if (endpoint->sandbox.gateway == GATEWAY_BRIDGE || endpoint->sandbox.is_internal) {
+	if (endpoint->sandbox.default_route == DEFAULT_ROUTE_BRIDGE ||
+	    endpoint->sandbox.is_internal) {
 		docker_ports_release(&endpoint->id);
 		if (endpoint->pod->n_ports > 0)
 			result = client_update(client, &without_ports);

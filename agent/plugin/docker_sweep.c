@@ -68,7 +68,7 @@ static bool complete_pod(struct sweep *sweep, const Weft__Local__Status *status,
 	if (!docker_decode_container(container, id, &pod))
 		return false;
 	result = docker_describe(sweep->api, network, container, &endpoint, &pod, &client.err);
-	if (endpoint.sandbox.gateway == GATEWAY_UNKNOWN)
+	if (endpoint.sandbox.default_route == DEFAULT_ROUTE_UNKNOWN)
 		return false;
 	result = result ?: client_update(&client, &pod);
 	if (result == -EINVAL)

@@ -183,9 +183,9 @@ static void put_family(struct netlink_batch *batch, const struct sandbox *sandbo
 	put_route(batch, route, SHARED_TABLE, sandbox->ranges[family]);
 	if (!sandbox->is_internal)
 		put_route(batch, route, RT_TABLE_MAIN, all);
-	if (!sandbox->is_internal && sandbox->gateway != GATEWAY_UNKNOWN)
+	if (!sandbox->is_internal && sandbox->default_route != DEFAULT_ROUTE_UNKNOWN)
 		put_precedence(batch, all, own_table,
-			       sandbox->gateway == GATEWAY_WEFT_BESIDE_BRIDGE);
+			       sandbox->default_route == DEFAULT_ROUTE_WEFT_BESIDE_BRIDGE);
 	if (own.len == 4)
 		put_way_to_dns(batch, route);
 	rtnl_put_rule(batch, RTM_NEWRULE, ip_prefix_of_host(own), own_table, OWN_PRIORITY);

@@ -27,7 +27,7 @@ struct sandbox {
 	 * redirected. */
 	struct ip node;
 	bool is_internal; /* the endpoint's network gives the container no default route */
-	enum docker_gateway gateway;
+	enum docker_default_route default_route;
 };
 
 struct sandbox sandbox_of(const Weft__Local__Status *status, const Weft__Local__Pod *pod,

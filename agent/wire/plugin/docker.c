@@ -166,10 +166,10 @@ bool docker_is_on_others(const cJSON *container, const cJSON *network)
 	       (find_settings(container, network) ? 1 : 0);
 }
 
-enum docker_gateway docker_decode_bridges(const cJSON *container, const cJSON *networks,
-					  struct plugin_pod *ret)
+enum docker_default_route docker_decode_bridges(const cJSON *container, const cJSON *networks,
+						struct plugin_pod *ret)
 {
-	enum docker_gateway gateway = GATEWAY_WEFT;
+	enum docker_default_route default_route = DEFAULT_ROUTE_WEFT;
 	bool has_other_gateway = false;
 	SCOPED_ARENA(arena);
 
@@ -187,13 +187,13 @@ enum docker_gateway docker_decode_bridges(const cJSON *container, const cJSON *n
 		if (strcmp(driver, "bridge") != 0 && strcmp(driver, "overlay") != 0)
 			continue; /* such as macvlan, which publishes no ports */
 		if (!cJSON_IsTrue(json_member(network, "Internal")))
-			gateway = GATEWAY_BRIDGE;
-		else if (gateway == GATEWAY_WEFT)
-			gateway = GATEWAY_WEFT_BESIDE_BRIDGE;
+			default_route = DEFAULT_ROUTE_BRIDGE;
+		else if (default_route == DEFAULT_ROUTE_WEFT)
+			default_route = DEFAULT_ROUTE_WEFT_BESIDE_BRIDGE;
 	}
 	if (has_other_gateway)
 		plugin_add_label(ret, LABEL_GATEWAY, "");
-	return gateway;
+	return default_route;
 }
 
 /* The other names, such as /web/db, come from --link. */

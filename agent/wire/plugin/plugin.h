@@ -93,11 +93,11 @@ void docker_encode_endpoint(const cJSON *call, const Weft__Local__Pod *pod, cJSO
 void docker_encode_join(const struct docker_id *id, cJSON *ret);
 
 /* Who provides a container's default route and publishes its ports. */
-enum docker_gateway {
-	GATEWAY_UNKNOWN, /* Docker's API has not answered */
-	GATEWAY_BRIDGE,
-	GATEWAY_WEFT,
-	GATEWAY_WEFT_BESIDE_BRIDGE, /* the container has bridges, but only internal ones */
+enum docker_default_route {
+	DEFAULT_ROUTE_UNKNOWN, /* Docker's API has not answered */
+	DEFAULT_ROUTE_BRIDGE,
+	DEFAULT_ROUTE_WEFT,
+	DEFAULT_ROUTE_WEFT_BESIDE_BRIDGE, /* the container has bridges, but only internal ones */
 };
 
 /* In the following, `container` is an entry of `docker ps`, unless the comment says otherwise. */
@@ -105,8 +105,8 @@ enum docker_gateway {
 /* These two also take the output of `docker inspect`. The second needs the list of all networks,
  * and labels the pod with each of the container's that has another driver. */
 bool docker_is_on_others(const cJSON *container, const cJSON *network);
-enum docker_gateway docker_decode_bridges(const cJSON *container, const cJSON *networks,
-					  struct plugin_pod *ret);
+enum docker_default_route docker_decode_bridges(const cJSON *container, const cJSON *networks,
+						struct plugin_pod *ret);
 const char *docker_listed_name(const cJSON *container);
 /* Whether Docker could now be asking for an address on `network` for this container. */
 bool docker_may_ask(const cJSON *container, const cJSON *network);

@@ -36,8 +36,13 @@ struct node_routes {
 	uint8_t unreached[UNREACHED_MAX * UNREACHED_LEN];
 };
 
-/* The states of a gateway, ordered from worst to best. */
-enum gateway_health { GATEWAY_DEAD, GATEWAY_JUST_SILENT, GATEWAY_UNTESTED, GATEWAY_ANSWERS };
+/* The states of a gateway, a front node or a target's node, ordered from worst to best. */
+enum node_health {
+	NODE_HEALTH_DEAD,
+	NODE_HEALTH_JUST_SILENT,
+	NODE_HEALTH_UNTESTED,
+	NODE_HEALTH_ANSWERS,
+};
 
 /* Its arrays are on the heap. */
 struct front {
@@ -49,7 +54,7 @@ struct front {
 	size_t n_watched, cap_watched;
 	struct watched_node {
 		struct uid uid;
-		enum gateway_health health;
+		enum node_health health;
 	} * watched;
 };
 

@@ -70,16 +70,16 @@ uint16_t ports_of_flow(const struct access_ctx *ctx, const struct flow *flow)
 }
 
 /* A node that has not been probed yet is as good as any. */
-static enum gateway_health health_of(const struct access_ctx *ctx, const struct uid *node)
+static enum node_health health_of(const struct access_ctx *ctx, const struct uid *node)
 {
-	enum gateway_health health = routes_health_of(ctx, node);
+	enum node_health health = routes_health_of(ctx, node);
 
-	return health == GATEWAY_UNTESTED ? GATEWAY_ANSWERS : health;
+	return health == NODE_HEALTH_UNTESTED ? NODE_HEALTH_ANSWERS : health;
 }
 
 bool ports_is_down(const struct access_ctx *ctx, const struct named_pod *pod)
 {
-	return health_of(ctx, pod->node) == GATEWAY_DEAD;
+	return health_of(ctx, pod->node) == NODE_HEALTH_DEAD;
 }
 
 /* ---- noticing that a target's node fails or returns */
@@ -117,10 +117,10 @@ static void list_targets(struct access_ctx *ctx, const struct access_entry *entr
 			 struct want_publication *want)
 {
 	struct scope_addresses local = { 0 }, chosen = { 0 }, up = { 0 }, all = { 0 };
-	enum gateway_health best = GATEWAY_DEAD;
+	enum node_health best = NODE_HEALTH_DEAD;
 
 	for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);) {
-		enum gateway_health health;
+		enum node_health health;
 
 		if (!ports_is_target(entry, &pod) || front_lacks_route(pod.identity))
 			continue;
@@ -131,7 +131,7 @@ static void list_targets(struct access_ctx *ctx, const struct access_entry *entr
 		watch_node(ctx, pod.node);
 		health = health_of(ctx, pod.node);
 		add_address(&all, pod.ip);
-		if (health > GATEWAY_DEAD)
+		if (health > NODE_HEALTH_DEAD)
 			add_address(&up, pod.ip);
 		if (identity_label(pod.identity, LABEL_UNREADY))
 			continue;
@@ -144,8 +144,8 @@ static void list_targets(struct access_ctx *ctx, const struct access_entry *entr
 	}
 	want->local = scope_finish_list(&local, &ctx->arena);
 	want->chosen = scope_finish_list(&chosen, &ctx->arena);
-	want->kept = scope_finish_list(best > GATEWAY_DEAD ? &up : &all, &ctx->arena);
-	free(best > GATEWAY_DEAD ? all.items : up.items);
+	want->kept = scope_finish_list(best > NODE_HEALTH_DEAD ? &up : &all, &ctx->arena);
+	free(best > NODE_HEALTH_DEAD ? all.items : up.items);
 }
 
 /* The ports that are in use although no socket may show it. */

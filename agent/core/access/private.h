@@ -41,7 +41,7 @@ void clients_want(struct access_ctx *ctx);
 /* Chooses a gateway node for each route. Returns true if any choice has changed. */
 bool routes_run(struct access_ctx *ctx);
 void routes_want(struct access_ctx *ctx);
-enum gateway_health routes_health_of(const struct access_ctx *ctx, const struct uid *gateway);
+enum node_health routes_health_of(const struct access_ctx *ctx, const struct uid *gateway);
 bool routes_is_too_early(const struct access_ctx *ctx, const struct access_entry *route);
 
 /* Each returns true if ctx->want is out of date. */

@@ -26,7 +26,7 @@ static bool is_starting(const struct access_ctx *ctx)
 	return ms_since(ctx, ctx->node->started_at) < FIRST_VERDICTS_MS;
 }
 
-enum gateway_health routes_health_of(const struct access_ctx *ctx, const struct uid *gateway)
+enum node_health routes_health_of(const struct access_ctx *ctx, const struct uid *gateway)
 {
 	const struct member *member = members_by_uid(&ctx->route->member->members, gateway);
 	const struct path_verdict *path = verdict_find(ctx->route, gateway);
@@ -34,23 +34,24 @@ enum gateway_health routes_health_of(const struct access_ctx *ctx, const struct 
 	struct instant silent_since;
 
 	if (!ledger_member(ctx->view, gateway) || state == PATH_UNREACHABLE)
-		return GATEWAY_DEAD;
+		return NODE_HEALTH_DEAD;
 	if (uid_eq(gateway, &ctx->settings->uid))
-		return GATEWAY_ANSWERS;
+		return NODE_HEALTH_ANSWERS;
 	if (!member)
-		return is_starting(ctx) ? GATEWAY_UNTESTED : GATEWAY_DEAD;
+		return is_starting(ctx) ? NODE_HEALTH_UNTESTED : NODE_HEALTH_DEAD;
 	if (state == PATH_SILENT)
 		silent_since = path->since;
 	else if (state == PATH_UNKNOWN && member->suspicion)
 		silent_since = member->since;
 	else
-		return state == PATH_UNKNOWN ? GATEWAY_UNTESTED : GATEWAY_ANSWERS;
-	return ms_since(ctx, silent_since) < RESTART_MS ? GATEWAY_JUST_SILENT : GATEWAY_DEAD;
+		return state == PATH_UNKNOWN ? NODE_HEALTH_UNTESTED : NODE_HEALTH_ANSWERS;
+	return ms_since(ctx, silent_since) < RESTART_MS ? NODE_HEALTH_JUST_SILENT
+							: NODE_HEALTH_DEAD;
 }
 
 bool routes_gateway_is_down(const struct access_ctx *ctx, const struct uid *gateway)
 {
-	return routes_health_of(ctx, gateway) < GATEWAY_UNTESTED;
+	return routes_health_of(ctx, gateway) < NODE_HEALTH_UNTESTED;
 }
 
 /* Chooses the healthiest gateway, or the first listed among equals. A node that is itself one of
@@ -59,7 +60,7 @@ bool routes_gateway_is_down(const struct access_ctx *ctx, const struct uid *gate
 const struct uid *routes_gateway(const struct access_ctx *ctx, const struct access_entry *route,
 				 const struct uid *from)
 {
-	enum gateway_health best = GATEWAY_DEAD;
+	enum node_health best = NODE_HEALTH_DEAD;
 	const struct uid *chosen = NULL;
 
 	if (access_uses_front(route))
@@ -67,7 +68,7 @@ const struct uid *routes_gateway(const struct access_ctx *ctx, const struct acce
 	if (access_has_node(route, from))
 		return from;
 	for (size_t i = 0; i < route->n_nodes; i++) {
-		enum gateway_health health = routes_health_of(ctx, &route->nodes[i]);
+		enum node_health health = routes_health_of(ctx, &route->nodes[i]);
 
 		if (health > best) {
 			best = health;
@@ -83,10 +84,10 @@ const struct uid *routes_gateway(const struct access_ctx *ctx, const struct acce
 bool routes_is_too_early(const struct access_ctx *ctx, const struct access_entry *route)
 {
 	for (size_t i = 0; is_starting(ctx) && i < route->n_nodes; i++) {
-		enum gateway_health health = routes_health_of(ctx, &route->nodes[i]);
+		enum node_health health = routes_health_of(ctx, &route->nodes[i]);
 
-		if (health >= GATEWAY_UNTESTED)
-			return health == GATEWAY_UNTESTED;
+		if (health >= NODE_HEALTH_UNTESTED)
+			return health == NODE_HEALTH_UNTESTED;
 	}
 	return false;
 }

@@ -118,7 +118,7 @@ void clients_describe(struct access_ctx *ctx, struct query_facts *ret);
  * the routes and open hosts with which it shares a scope. */
 bool clients_refuse(struct access_ctx *ctx, const struct flow *flow);
 /* Returns true if the flow leads to a client of namespaces, and comes from outside them. */
-bool clients_refuse_visitor(struct access_ctx *ctx, const struct flow *flow);
+bool clients_refuse_inbound(struct access_ctx *ctx, const struct flow *flow);
 
 /* ---- routes.c: routes to external networks */
 

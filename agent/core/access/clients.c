@@ -261,7 +261,7 @@ static bool is_pod_of(struct access_ctx *ctx, const struct access_entry *scopes,
 	return scope_may_use(scopes, acl_identity_at(ctx->policy->policies, ip_to4(&ip)));
 }
 
-bool clients_refuse_visitor(struct access_ctx *ctx, const struct flow *flow)
+bool clients_refuse_inbound(struct access_ctx *ctx, const struct flow *flow)
 {
 	struct ip from = flow_end_twin(ctx->policy, &flow->from, 4);
 	struct ip to = flow_end_twin(ctx->policy, &flow->to, 4);

@@ -15,7 +15,7 @@ void hosts_want(struct access_ctx *ctx)
 
 	ctx->want.is_host_open = host != NULL;
 	if (host)
-		ctx->want.visitors = scope_list_cluster(ctx, host);
+		ctx->want.open_to = scope_list_cluster(ctx, host);
 }
 
 /* A container needs no route to reach its own host, or to ping another. A client does. */

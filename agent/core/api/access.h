@@ -267,10 +267,10 @@ struct want_access {
 	struct want_nodes nodes;
 	struct want_front front;
 	uint16_t agent_port;
-	/* A manager has opened this host, and `visitors` are the pods of all nodes that may
+	/* A manager has opened this host, and `open_to` lists the pods of all nodes that may
 	 * connect to it. */
 	bool is_host_open;
-	struct address_list visitors;
+	struct address_list open_to;
 };
 
 /* ---- what the kernel reports */

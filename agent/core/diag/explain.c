@@ -276,7 +276,7 @@ Weft__Local__Explanation *explain_flow(struct diag_ctx *ctx, const struct flow *
 			 ctx->settings->k8s
 				 ? "a client reaches only its namespaces and their routes"
 				 : "a client reaches only its networks and their routes");
-	if (clients_refuse_visitor(ctx->access, flow))
+	if (clients_refuse_inbound(ctx->access, flow))
 		overrule(ret->ingress, VERDICT_REFUSED, RULING_OTHER_NETWORK,
 			 "only the pods of its namespaces reach a client");
 	if (hosts_closed_to(ctx->access, flow))

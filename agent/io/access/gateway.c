@@ -353,17 +353,17 @@ static void add_route_rules(struct table_draft *draft, const struct want_access_
 }
 
 /* The sender's node needs no mark, because this host's address is in the pod range. */
-static void add_visitors(struct table_draft *draft, uint8_t len)
+static void add_open_host(struct table_draft *draft, uint8_t len)
 {
 	const struct want_access *want = draft->pass->want;
-	const char *visitors = len == 4 ? "visitors" : "visitors6";
+	const char *set = len == 4 ? "open_to" : "open_to6";
 	struct nftnl_rule *rule = table_new_rule(draft);
 
-	table_add_set(draft, visitors, want->visitors, len);
+	table_add_set(draft, set, want->open_to, len);
 	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ,
 			 ip_prefix_of_host(access_pod_address(want, want->overlay_ip, len)));
 	nft_load_address(rule, IP_SADDR, len, NFT_REG_1);
-	nft_look_up(rule, visitors, false);
+	nft_look_up(rule, set, false);
 	nft_set_mark(rule, MARK_AT_GATEWAY);
 	table_add_verdict(draft, rule, NF_ACCEPT, "this pod may connect to the host");
 }
@@ -386,7 +386,7 @@ static void add_markings(struct table_draft *draft, const struct rtnl_addresses 
 			add_route_rules(draft, &want->routes[i], own);
 	FOR_EACH_FAMILY (len, want)
 		if (want->is_host_open && want->overlay_ip != 0)
-			add_visitors(draft, len);
+			add_open_host(draft, len);
 }
 
 static void add_unmarking(struct table_draft *draft, uint32_t mark)

@@ -511,7 +511,7 @@ struct host_socket {
 	long long uid;
 };
 
-typedef void socket_visitor(void *arg, const struct host_socket *found);
+typedef void socket_visit(void *arg, const struct host_socket *found);
 
 /* The address is in hexadecimal, in words of the host's byte order. */
 static bool is_loopback(const char *address)
@@ -524,7 +524,7 @@ static bool is_loopback(const char *address)
 	return words[0] == 0 && (ntohl(words[3]) == 1 || ntohl(words[3]) >> 24 == 127);
 }
 
-static void visit_sockets(const char *protocol, socket_visitor *visit, void *arg)
+static void visit_sockets(const char *protocol, socket_visit *visit, void *arg)
 {
 	for (int ipv6 = 0; ipv6 <= 1; ipv6++) {
 		char path[32], line[256], address[33];

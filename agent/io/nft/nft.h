@@ -130,7 +130,7 @@ enum nft_part {
 /* Creates an empty rule. The caller frees it with nftnl_rule_free(). */
 struct nftnl_rule *nft_new_rule(uint8_t family, const char *table, const char *chain);
 void nft_set_comment(struct nftnl_rule *rule, const char *comment);
-/* A complete rule, as passed to a visitor. It is valid only during the call. */
+/* A complete rule, as passed to an nft_rule_visit. It is valid only during the call. */
 struct nft_rule {
 	const char *chain, *comment;
 	const struct nftnl_rule *body;

@@ -385,7 +385,7 @@ static const struct flow_party *find_party(const struct flow_list *flows, const 
 	return NULL;
 }
 
-static void open_published(struct lesson *lesson, const Weft__Local__Container *container)
+static void open_host_ports(struct lesson *lesson, const Weft__Local__Container *container)
 {
 	const char *own = container->n_names ? container->names[0] : "";
 	char *member = arena_printf(lesson->arena, LABEL_MEMBER "%s", container->network);
@@ -544,7 +544,7 @@ static enum exit_status run_learn(const struct call *call)
 			learn_side(&lesson, row, EGRESS);
 		}
 	for (size_t i = 0; i < lesson.status->n_containers; i++)
-		open_published(&lesson, lesson.status->containers[i]);
+		open_host_ports(&lesson, lesson.status->containers[i]);
 	/* The default-deny policies come last. kubectl applies policies one by one, and would
 	 * otherwise block traffic until the allowing policies are in place. */
 	for (size_t i = 0; i < flows->n; i++) {

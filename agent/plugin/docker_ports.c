@@ -335,8 +335,8 @@ static int add_mapping(struct plugin_pod *pod, const struct host_port *port, con
 			       port->port, port->pod_port, err);
 }
 
-static int publish(struct client *client, const struct docker_endpoint *endpoint, int note,
-		   struct log *log)
+static int map_ports(struct client *client, const struct docker_endpoint *endpoint, int note,
+		     struct log *log)
 {
 	SCOPED_JSON(portmap, read_portmap(&endpoint->id));
 	const char *door = text_ip4(TEXT_BUF(IP4), WEFT_DOOR(ip_to4(endpoint->sandbox.addresses)));
@@ -390,7 +390,7 @@ int docker_ports_follow(struct client *client, const struct docker_endpoint *end
 		if (endpoint->pod->n_ports > 0)
 			result = client_update(client, &without_ports);
 	} else if (note >= 0 && is_first(endpoint) && flock(note, LOCK_EX | LOCK_NB) == 0) {
-		result = publish(client, endpoint, note, log);
+		result = map_ports(client, endpoint, note, log);
 	}
 	close(note);
 	docker_notes_unlock(lock);

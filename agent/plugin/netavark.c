@@ -26,7 +26,7 @@ static bool is_rootless(void)
 /* Returns true if another Weft interface of this container already publishes ports. podman passes
  * the same ports for each of a container's networks, but a host port can be mapped only once, so
  * later interfaces must omit them. */
-static bool has_published(struct client *client, const struct plugin_pod *pod)
+static bool has_host_ports(struct client *client, const struct plugin_pod *pod)
 {
 	const Weft__Local__Status *status = client_status(client);
 
@@ -44,7 +44,7 @@ static int attach_container(struct client *client, const struct plugin_pod *pod,
 	const Weft__Local__Status *status;
 	struct ip_prefix range;
 
-	if (pod->ports->child && has_published(client, pod))
+	if (pod->ports->child && has_host_ports(client, pod))
 		cJSON_DeleteItemFromObject(pod->runtime, "portMappings");
 	if (!client_add(client, pod))
 		return -EIO;

@@ -752,7 +752,7 @@ static const struct row {
 	 * hook too. They are not being routed, so exempt them from the drop rules below. */
 	{ "forward_new", "within a bridge", NOT_A_ROUTER,
 	  { { IIF, BRIDGE }, { OIF, OPENED }, { RETURN } } },
-	{ "forward_new", "a published port or a Service", NOT_A_ROUTER,
+	{ "forward_new", "a host port or a Service", NOT_A_ROUTER,
 	  { { CT_STATUS, IPS_DST_NAT }, { RETURN } } },
 	{ "forward_new", "this host is no router: net.ipv4.ip_forward is 0", NOT_A_ROUTER,
 	  { { FAMILY, NFPROTO_IPV4 }, { IIF, OPENED }, { COUNT_DROP, DROP_TRANSIT } } },
@@ -762,7 +762,7 @@ static const struct row {
 	{ "forward_new", "this host is no router: net.ipv4.ip_forward is 0", NOT_A_ROUTER | IPV6,
 	  { { FAMILY, NFPROTO_IPV6 }, { IIF, OPENED }, { COUNT_DROP, DROP_TRANSIT } } },
 
-	{ "overlay_to_outside", "a published port or a Service", ALWAYS,
+	{ "overlay_to_outside", "a host port or a Service", ALWAYS,
 	  { { CT_STATUS, IPS_DST_NAT }, { RETURN } } },
 	{ "overlay_to_outside", "a route through this node", GATEWAY,
 	  { { ROUTE_MARK }, { RETURN } } },
@@ -783,7 +783,7 @@ static const struct row {
 	  { { SADDR, EACH_ALLOWED }, { RETURN } } },
 	{ "outside_to_pods", "a ClusterIP, and the source is not in WEFT_ALLOW_FROM", DUAL,
 	  { { TO_CLUSTER_IP }, { COUNT_DROP, DROP_OUTSIDER } } },
-	{ "outside_to_pods", "a published port or a Service", ALWAYS,
+	{ "outside_to_pods", "a host port, a published port or a Service", ALWAYS,
 	  { { CT_STATUS, IPS_DST_NAT }, { RETURN } } },
 	{ "outside_to_pods", "the source is not in WEFT_ALLOW_FROM", ALWAYS,
 	  { { COUNT_DROP, DROP_OUTSIDER } } },
@@ -846,9 +846,9 @@ static const struct row {
 	  { { IIF, WIREGUARD }, { L4PROTO, IPPROTO_UDP }, { DADDR, UNDERLAY_IP },
 	    { TO_WILDCARD_SOCKET }, { DNAT_TO_NODE } } },
 
-	{ "host_ports_prerouting", "hostPorts", DUAL,
+	{ "host_ports_prerouting", "host ports", DUAL,
 	  { { DNAT_HOST_PORT } } },
-	{ "host_ports_output", "hostPorts", DUAL,
+	{ "host_ports_output", "host ports", DUAL,
 	  { { DNAT_HOST_PORT } } },
 
 	/*
@@ -865,11 +865,11 @@ static const struct row {
 	/* A pod that connects to its own hostPort would receive a packet from its own address, and
 	 * drop it. We change the source to the node's overlay address. Masquerading is unsuitable:
 	 * a host veth has no address, so the kernel would pick one from an arbitrary device. */
-	{ "postrouting", "a pod reaches its own hostPort", HOST_PORTS | DUAL,
+	{ "postrouting", "a pod reaches its own host port", HOST_PORTS | DUAL,
 	  { { CT_STATUS, IPS_DST_NAT }, { RECEIVER_OWNS, IP_SADDR }, { SNAT_TO_NODE } } },
 	{ "postrouting", "docker-proxy brings a visitor", HOST_PORTS | PLAIN_MACHINE,
 	  { { SADDR, LOOPBACK }, { OIF, VETH }, { TO_DOOR }, { SNAT_TO_VISITOR } } },
-	{ "postrouting", "the node's loopback reaches hostPorts", HOST_PORTS,
+	{ "postrouting", "the node's loopback reaches host ports", HOST_PORTS,
 	  { { SADDR, LOOPBACK }, { OIF, VETH }, { SNAT_TO_NODE } } },
 	{ "postrouting", "stays in the range", ALWAYS,
 	  { { DADDR, RANGE }, { ACCEPT } } },

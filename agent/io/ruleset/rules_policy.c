@@ -170,7 +170,7 @@ static void make_boundary_jump(const struct making *m)
 	end_rule(m, rule, target);
 }
 
-/* Builds that chain. Published ports are exempted in a rule of their own, because adding `ct status
+/* Builds that chain. Flows with DNAT are exempted in a rule of their own, because adding `ct status
  * ! dnat` to the drop would let every packet pass that has no conntrack entry. */
 static void make_boundary_chain(const struct making *m)
 {
@@ -179,7 +179,7 @@ static void make_boundary_chain(const struct making *m)
 
 		nft_match_ct_bits(rule, NFT_CT_STATUS, IPS_DST_NAT, true);
 		nft_verdict(rule, NFT_RETURN, NULL);
-		end_rule(m, rule, "a published port");
+		end_rule(m, rule, "a host port or a published port");
 	}
 	make_refusing(m);
 }

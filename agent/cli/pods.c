@@ -59,7 +59,7 @@ static void note_ports(struct table *table, const Weft__Local__Pod *pod)
 	if (pod->n_ports > SHOWN)
 		text = arena_printf(table->arena, "%s and %zu more", text, pod->n_ports - SHOWN);
 	if (text)
-		print_table_note(table, "hostPorts: %s", text);
+		print_table_note(table, "host ports: %s", text);
 }
 
 static const char *title_of(const Weft__Local__Pod *pod)

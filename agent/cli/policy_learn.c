@@ -358,7 +358,7 @@ static void open_ports(struct lesson *lesson, const char *title, const char *por
 
 		if (strcmp(item, "...") == 0)
 			remark(lesson,
-			       "WARNING: %s publishes many ports; add those that were not used yet",
+			       "WARNING: %s has many host ports; add those that were not used yet",
 			       title);
 		if (sscanf(item, "%*u:%hu", &port) != 1)
 			continue;
@@ -568,9 +568,9 @@ const struct verb verb_policy_learn = {
 	.help = "Generates NetworkPolicies for a namespace from the flows that 'weftctl flows'\n"
 		"shows. For containers, give a network or a Compose project instead of a\n"
 		"namespace.\n\n"
-		"The policies allow DNS, visitors of published ports, and every recorded flow\n"
-		"that received a reply. Flows that were refused or unanswered are listed in\n"
-		"comments. The command only prints the policies: review them, and then pass them\n"
-		"to 'kubectl apply' or 'weftctl policy apply'.\n",
+		"The policies allow DNS, visitors of host ports, and every recorded flow that\n"
+		"received a reply. Flows that were refused or unanswered are listed in comments.\n"
+		"The command only prints the policies: review them, and then pass them to\n"
+		"'kubectl apply' or 'weftctl policy apply'.\n",
 	.run = run_learn,
 };

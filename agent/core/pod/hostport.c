@@ -15,7 +15,7 @@
 
 static const char *format_port(struct pod_ctx *ctx, const struct host_port *port)
 {
-	return out_text(ctx->out, "hostPort %u/%s", port->port, protocol_name(port->protocol));
+	return out_text(ctx->out, "host port %u/%s", port->port, protocol_name(port->protocol));
 }
 
 /* If weftd uses this port itself, returns the flag that configures it. Returns NULL otherwise. */
@@ -65,7 +65,7 @@ static bool can_serve(struct pod_ctx *ctx, const struct pod_caps *caps, struct a
 
 		if (!flag)
 			continue;
-		answer_set(ret_why, ANSWER_BAD_CONFIG, "choose another hostPort",
+		answer_set(ret_why, ANSWER_BAD_CONFIG, "choose another host port",
 			   "%s is used by Weft itself (weftd %s)",
 			   format_port(ctx, &caps->ports[i]), flag);
 		return false;
@@ -125,7 +125,7 @@ static bool must_yield(const struct pod *holder, const struct pod_request *asked
 static void yield_ports(struct pod_ctx *ctx, struct pod *holder, const struct host_port *port)
 {
 	out_log(ctx->out, TRACE_INFO,
-		"a new pod asks for %s of %s, which has ended -> that pod loses its hostPorts",
+		"a new pod asks for %s of %s, which has ended -> that pod loses its host ports",
 		format_port(ctx, port), pod_title(holder));
 	replace_ports(holder, 0, NULL);
 	if (ipam_may_own(ctx->ipam, holder->ip))
@@ -153,13 +153,14 @@ bool hostports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struc
 		port = find_overlap(&holder->caps, &asked->caps);
 		if (!port || must_yield(holder, asked))
 			continue;
-		answer_set(ret_why, ANSWER_TRY_LATER, "delete that pod, or choose another hostPort",
-			   "%s is in use by %s", format_port(ctx, port), pod_title(holder));
+		answer_set(ret_why, ANSWER_TRY_LATER,
+			   "delete that pod, or choose another host port", "%s is in use by %s",
+			   format_port(ctx, port), pod_title(holder));
 		return false;
 	}
 	if (n_ports > PORTS_MAX) {
 		answer_set(ret_why, ANSWER_TRY_LATER, "use another node, or hostNetwork",
-			   "this node would have more than %d hostPorts", PORTS_MAX);
+			   "this node would have more than %d host ports", PORTS_MAX);
 		return false;
 	}
 	for (size_t i = 0; i < ctx->ipam->pods.n; i++)
@@ -195,7 +196,7 @@ static void recover_ports(struct pod_ctx *ctx, const struct host_veth *end)
 		return;
 	replace_ports(pod, end->n_ports, end->ports);
 	out_log(ctx->out, TRACE_WARN,
-		"%s has hostPorts but no record of them -> kept at the node's present addresses",
+		"%s has host ports but no record of them -> kept at the node's present addresses",
 		pod_title(pod));
 }
 

@@ -36,7 +36,7 @@ static int read_addresses(struct dataplane *dp, struct err *err)
 			*VEC_PUSH(ports->ips, ports->n_ips, ports->cap_ips) = all.items[i].ip;
 	free(all.items);
 	ports->knows_ips = result == 0;
-	return result < 0 ? err_wrap(err, "read the node's addresses for hostPorts") : 0;
+	return result < 0 ? err_wrap(err, "read the node's addresses for host ports") : 0;
 }
 
 bool dataplane_ports_notify(struct dataplane *dp, const struct rtnl_address *address)
@@ -206,7 +206,7 @@ static void warn_of_absent_ip(struct dataplane *dp, const struct want_pod *pod)
 			continue;
 		log_line(dp->log, LOG_WARN,
 			 "hostIP %s of the pod on %s is not an address of this node -> its "
-			 "hostPort will work once the node has that address",
+			 "host port will work once the node has that address",
 			 text_ip(TEXT_BUF(IP), key.ip.b, key.ip.len), pod->host_if);
 		return;
 	}
@@ -229,7 +229,7 @@ int dataplane_open_ports(struct dataplane *dp, const struct attach_pod *pod, str
 		return 0;
 	put_localnet(&batch, want.host_if);
 	result = netlink_batch_finish(&batch, err);
-	return result < 0 ? err_wrap(err, "open the pod's hostPorts on 127.0.0.1") : 0;
+	return result < 0 ? err_wrap(err, "open the pod's host ports on 127.0.0.1") : 0;
 }
 
 int dataplane_check_ports(struct dataplane *dp, const char *host_if, struct err *err)
@@ -247,7 +247,7 @@ int dataplane_check_ports(struct dataplane *dp, const char *host_if, struct err 
 		if (ip_last4(&mapping->pod_ip) == pod->want.ip &&
 		    !port_mappings_find_same(&have, mapping))
 			result = err_refuse(err, ENOENT,
-					    "hostPort %u/%s at %s is missing in table inet weft",
+					    "host port %u/%s at %s is missing in table inet weft",
 					    mapping->port, protocol_name(mapping->protocol),
 					    text_ip(TEXT_BUF(IP), mapping->ip.b, mapping->ip.len));
 	}

@@ -352,8 +352,8 @@ static int refuse_udp_ports(const struct attach_pod *pod, struct err *err)
 		if (pod->caps.ports[i].protocol == PROTOCOL_UDP)
 			return err_refuse(
 				err, EINVAL,
-				"hostPort %u/udp needs the default route for its replies, but "
-				"%s is not the pod's first network: publish the port on the "
+				"host port %u/udp needs the default route for its replies, but "
+				"%s is not the pod's first network: map the port on the "
 				"first network",
 				pod->caps.ports[i].port, pod->pod_if);
 	return 0;

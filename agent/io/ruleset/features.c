@@ -154,7 +154,7 @@ void features_describe(const bool lacks[NFT_PARTS], struct hint *ret)
 			 nat ? "pods are not masqueraded" : "", nat && fib ? " and " : "",
 			 fib ? "outsiders can forge pods' addresses" : "");
 	else if (lacks[NFT_PART_ADDRESS_NAT])
-		hint_set(ret, "modprobe nft_nat", "the kernel lacks nft_nat, so hostPorts fail");
+		hint_set(ret, "modprobe nft_nat", "the kernel lacks nft_nat, so host ports fail");
 	else if (lacks[NFT_PART_LOG])
 		hint_set(ret, "modprobe -a nft_log nfnetlink_log nft_limit",
 			 "the kernel lacks nft_log or nft_limit, so flows that a policy refuses "

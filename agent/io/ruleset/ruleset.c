@@ -907,13 +907,13 @@ static int change_for_add(struct ruleset *ruleset, const char *what, const char 
 
 int ruleset_open_ports(struct ruleset *ruleset, const char *host_if, struct err *err)
 {
-	if (change_for_add(ruleset, "hostPorts", host_if, err) < 0)
+	if (change_for_add(ruleset, "host ports", host_if, err) < 0)
 		return -err->code;
 	if (!ruleset->settings.lacks[NFT_PART_NAT] &&
 	    !ruleset->settings.lacks[NFT_PART_ADDRESS_NAT])
 		return 0;
 	return err_refuse(err, EOPNOTSUPP,
-			  "the pod has a hostPort, and the kernel lacks NAT: run 'modprobe -a "
+			  "the pod has a host port, and the kernel lacks NAT: run 'modprobe -a "
 			  "nf_conntrack nft_ct nft_chain_nat nft_masq nft_nat'");
 }
 

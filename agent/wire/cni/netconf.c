@@ -300,7 +300,7 @@ static bool remove_duplicates(struct host_port *ports, size_t *n, struct cni_pro
 		else if (ports[kept - 1].pod_port != ports[i].pod_port)
 			return cni_fail(
 				problem, CNI_BAD_CONFIG, ADVICE,
-				"portMappings: hostPort %u/%s is mapped to two different ports "
+				"portMappings: host port %u/%s is mapped to two different ports "
 				"of the pod",
 				ports[i].port, protocol_name(ports[i].protocol));
 	}

@@ -6,7 +6,7 @@
  *
  *   CreateEndpoint          We work out who is asking (docker_asker.c). The agent assigns an
  *                           address and creates a veth, which stays down.
- *   Join                    We tell the agent the container's network and name, and publish its
+ *   Join                    We tell the agent the container's network and name, and map its host
  *                           ports (docker_ports.c). Its labels are still unknown, so any policy
  *                           that might select it isolates it.
  *   when the link is moved  We set up routes and DNS inside the container (sandbox.h).
@@ -37,7 +37,7 @@ enum { NOTE_SIZE = 256 };
 enum note_kind {
 	NOTE_SANDBOX,   /* the path of the container's network namespace */
 	NOTE_OWN_DNS,   /* exists if the container has DNS servers other than the host's */
-	NOTE_PORTS,     /* a regular file with the ports to publish; locked while they are open */
+	NOTE_PORTS,     /* a regular file with the host ports; locked while they are open */
 	NOTE_PORTS_PID, /* the process group that holds them open */
 	NOTE_KINDS,
 };
@@ -103,10 +103,10 @@ void docker_asker_resume(void);
  * this must be retried, because the agent or Docker does not answer. */
 bool docker_network_keep(const char *api, struct log *log);
 
-/* ---- docker_ports.c: published ports */
+/* ---- docker_ports.c: host ports */
 
 void docker_ports_save(const struct docker_id *id, const cJSON *portmap);
-/* Publishes or withdraws the saved ports, as the container's networks require. Idempotent. */
+/* Maps or withdraws the saved ports, as the container's networks require. Idempotent. */
 int docker_ports_follow(struct client *client, const struct docker_endpoint *endpoint,
 			struct log *log);
 /* Closes the ports' sockets, and returns when they are free. Needs the lock of the notes. */

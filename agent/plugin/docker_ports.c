@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Publishes the ports of a container that has no bridge to do so.
+ * Maps the host ports of a container that has no bridge to do so.
  *
  * The agent forwards a port with DNAT, which needs no socket. We open the port all the same, so
  * that no other program can take it and then wait in vain for clients. DNAT cannot bring an IPv6
@@ -286,7 +286,7 @@ void docker_ports_release(const struct docker_id *id)
 	close(note);
 }
 
-/* ---- deciding what to publish */
+/* ---- deciding which ports to map */
 
 static void write_portmap(int note, const cJSON *portmap)
 {

@@ -23,7 +23,7 @@ static bool is_rootless(void)
 	return geteuid() != 0 || (uid && strcmp(uid, "0") != 0);
 }
 
-/* Returns true if another Weft interface of this container already publishes ports. podman passes
+/* Returns true if another Weft interface of this container already has host ports. podman passes
  * the same ports for each of a container's networks, but a host port can be mapped only once, so
  * later interfaces must omit them. */
 static bool has_host_ports(struct client *client, const struct plugin_pod *pod)

@@ -34,7 +34,7 @@
 /* Set on each of a container's additional interfaces. It holds the address of the primary
  * interface, which DNS returns in place of this interface's address. */
 #define LABEL_ADDRESS "weft/address"
-#define LABEL_PORTS   "weft/ports"    /* the published ports, for display */
+#define LABEL_PORTS   "weft/ports"    /* the host ports, for display */
 #define LABEL_MEMBER  "network.weft/" /* prefix for each network that the container is on */
 #define LABEL_NAME    "name.weft/"    /* prefix for the container's name and each alias */
 #define LABEL_CLIENT  "weft/client"   /* marks a WireGuard client rather than a container */
@@ -46,10 +46,10 @@
  * prefix. It cannot clash with a real container ID, because those never contain a colon. */
 #define CLIENT_ID "client:"
 
-/* ---- IPv6 visitors of a port that a container with only IPv4 publishes */
+/* ---- IPv6 visitors of a host port whose container has only IPv4 */
 
 /* docker-proxy accepts such a visitor, and connects to the same port at the container's door, a
- * loopback address. The node forwards that as it does any published port, but changes the source to
+ * loopback address. The node forwards that as it does any host port, but changes the source to
  * WEFT_VISITOR, which neither programs nor policies trust. That is 192.0.0.8, the address for a
  * sender that has none in IPv4 (RFC 7600). */
 #define WEFT_DOORS     0x7f800000U

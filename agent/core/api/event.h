@@ -126,7 +126,7 @@ struct start {
  * one. */
 enum request_type {
 	REQUEST_ADD,
-	/* Changes either the name and labels of a pod that is already attached, or its published
+	/* Changes either the name and labels of a pod that is already attached, or its host
 	 * ports. */
 	REQUEST_UPDATE,
 	REQUEST_DEL,

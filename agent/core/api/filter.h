@@ -46,11 +46,11 @@ enum { BLOCK_NODE_OFFSET = 1 };
 enum filter_boundary {
 	BOUNDARY_NONE,
 	/* For an ordinary network. Only remote addresses in the pod range are denied. Connections
-	 * that were DNATed, such as those to a published port, are exempt. */
+	 * that were DNATed, such as those to a host port, are exempt. */
 	BOUNDARY_PODS,
 	BOUNDARY_ALL_BUT_NODES, /* for traffic into a network that was created with --internal */
 	/* For traffic out of an --internal network. The nodes' addresses are denied too, or a
-	 * container could reach other networks by connecting to a port that a node publishes. */
+	 * container could reach other networks by connecting to a host port of a node. */
 	BOUNDARY_ALL,
 };
 

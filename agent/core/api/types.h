@@ -136,7 +136,7 @@ enum { POD_PORTS_MAX = 1024 };
 
 /* A hostPort: a port on the node that is forwarded to a pod. */
 struct host_port {
-	/* The node address on which the port is published. Empty means all addresses, and 0.0.0.0
+	/* The node address on which the port is open. Empty means all addresses, and 0.0.0.0
 	 * or :: all addresses of one family. */
 	struct ip host_ip;
 	uint8_t protocol; /* the IANA protocol number */

@@ -118,7 +118,7 @@ static bool is_for_host_only(const struct host_port *port)
 	       !prefix_has((struct prefix){ WEFT_DOORS, WEFT_DOORS_LEN }, ip_to4(&port->host_ip));
 }
 
-/* A port that is published on several addresses is listed once. */
+/* A host port that is open on several addresses is listed once. */
 static const char *format_ports(struct arena *arena, const struct pod_caps *caps)
 {
 	const char *text = "", *last = "";

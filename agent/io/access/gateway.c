@@ -8,7 +8,7 @@
  *   MARK_AT_GATEWAY  on the gateway. Table inet weft and the host's firewall let only such packets
  *                    pass from the overlay to the outside, or to the host itself.
  *
- * Only a flow's original direction is marked, so replies from a published port return the way the
+ * Only a flow's original direction is marked, so replies from a host port return the way the
  * request came. The mark is cleared before a tunnel can copy it to the outer packet.
  */
 #include "io/access/private.h"

@@ -166,7 +166,7 @@ static void add_dns(struct table_draft *draft, const struct want_client *client,
 }
 
 /* Writes the rules that limit what each client can reach. They check the destination before DNAT.
- * Afterwards, a packet for a node's published port would look like one for a pod and be accepted,
+ * Afterwards, a packet for a node's host port would look like one for a pod and be accepted,
  * which could let the client reach a container outside its own networks. */
 void hub_add_rules(struct table_draft *draft)
 {

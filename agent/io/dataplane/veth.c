@@ -343,7 +343,7 @@ static int limit_rates(const struct setup *setup, struct err *err)
 	return bandwidth_install(route, &want, ifindex_of(route->fd, want.host_if), err);
 }
 
-/* Rejects published UDP ports (hostPorts) on a pod's additional interface. A UDP server that is not
+/* Rejects UDP host ports on a pod's additional interface. A UDP server that is not
  * bound to an address replies from the interface with the default route, which is the first one.
  * Its replies would have the wrong source address, and would not match the port's DNAT. */
 static int refuse_udp_ports(const struct attach_pod *pod, struct err *err)

@@ -32,10 +32,10 @@
 
 #define MARK "weftd --open-forward: "
 
-/* Before version 28, Docker relies on the forward chain's drop policy to protect its containers'
- * unpublished ports. Accepting all traffic from pods would expose those ports, so we first jump to
- * this chain of Docker's, which drops everything bound for a Docker bridge. Published ports and
- * replies still work, because Docker's earlier rules have accepted them. */
+/* Before version 28, Docker relies on the forward chain's drop policy to protect its containers.
+ * Accepting all traffic from pods would expose all their ports, so we first jump to this chain of
+ * Docker's, which drops everything bound for a Docker bridge. Host ports and replies still work,
+ * because Docker's earlier rules have accepted them. */
 #define DOCKER_ISOLATION "DOCKER-ISOLATION-STAGE-2"
 
 /* The kinds of rule that we append. The first two cover both address families at once, and the last

@@ -81,8 +81,8 @@ static struct conntrack_tuple decode_tuple(const struct nlattr *tuple)
 	};
 }
 
-/* Returns true if a flow goes to a pod's published port (hostPort) but has no DNAT, typically
- * because it began before the port was published. Until we delete its entry, it keeps reaching the
+/* Returns true if a flow goes to a pod's host port but has no DNAT, typically
+ * because it began before the port was mapped. Until we delete its entry, it keeps reaching the
  * node instead of the pod. Flows with DNAT are kept, because they may belong to a Service. If they
  * lead to a pod that used to have the port, they are deleted when its address is freed. */
 static bool misses_pod(const struct port_mappings *ports, struct conntrack_tuple client,
@@ -96,9 +96,9 @@ static bool misses_pod(const struct port_mappings *ports, struct conntrack_tuple
 	       port_mappings_find(ports, &key);
 }
 
-/* A container that gets its address back keeps its flows, except at a port that it no longer
- * publishes. A UDP client could otherwise go on using that port for ever. The ports that it does
- * publish are among the new ones. */
+/* A container that gets its address back keeps its flows, except at a host port that it no longer
+ * has. A UDP client could otherwise go on using that port for ever. The host ports that it does
+ * have are among the new ones. */
 static bool outlives_port(const struct purge *purge, struct conntrack_tuple client,
 			  struct conntrack_tuple server)
 {

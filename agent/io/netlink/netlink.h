@@ -591,7 +591,7 @@ int wg_remove_peers(struct wg_socket *wg, uint32_t ifindex, struct err *err);
 int wg_write_peers(struct wg_socket *wg, uint32_t ifindex, size_t n, const struct wg_entry *entries,
 		   size_t *ret_n, struct err *err);
 
-/* ---- lists of published ports (port_mapping.c) */
+/* ---- lists of host ports (port_mapping.c) */
 
 /* Maps a port on one of the node's addresses to a pod's port (a hostPort). Each mapping becomes an
  * element of an nftables map. */
@@ -601,10 +601,10 @@ struct port_mapping {
 	uint8_t protocol;
 	uint16_t port, pod_port;
 	/* Only dataplane/hostport.c sets the remaining fields. */
-	/* If mappings share an address, protocol and port, the lowest rank wins. A port published
-	 * on one specific address has a lower rank than one published on all addresses. */
+	/* If mappings share an address, protocol and port, the lowest rank wins. A port that is
+	 * on one specific address has a lower rank than one that is on all addresses. */
 	uint8_t rank;
-	/* The port has just been published. Earlier flows to it bypass the DNAT, and their
+	/* The port has just been mapped. Earlier flows to it bypass the DNAT, and their
 	 * conntrack entries have yet to be deleted. */
 	bool is_new;
 };
@@ -667,7 +667,7 @@ struct conntrack_asked {
 };
 
 /* Deletes three kinds of stale conntrack entry: flows of the freed pod `addresses` (including IPv6
- * if `prefix6` is set), flows to newly published `ports` that lack DNAT, and flows that need SNAT
+ * if `prefix6` is set), flows to newly mapped `ports` that lack DNAT, and flows that need SNAT
  * because their route has switched to WireGuard (`moves`). `addresses` and `ports` must be sorted.
  * The scan also marks in `asked` each pod that is the server of a connectionless flow. Returns 0 or
  * a negative errno. */

@@ -480,7 +480,7 @@ static const struct row {
 	  { { UDP_DPORT, PROBES }, { DADDR, OVERLAY_IP }, { IIF, OVERLAY }, { FROM_OVERLAY_IP },
 	    { RESTORE_PROBE_PORT } } },
 	/* Linux accepts a packet for any of its addresses on any interface. We check before DNAT,
-	 * so that a port that is published on the overlay address is closed too. */
+	 * so that a host port on the overlay address is closed too. */
 	{ "prerouting", "the node's address in the range is as closed as its pods", DUAL,
 	  { { DADDR, OVERLAY_IP }, { IIF, OVERLAY, NOT }, { IIF, LO, NOT },
 	    { GOTO, .chain = "outside_to_range" } } },
@@ -631,7 +631,7 @@ static const struct row {
 	  { { UDP_DPORT, VXLAN }, { GOTO, .chain = "check_vxlan_source" } } },
 
 	/* The tunnel leads past the provider's firewall and the home's router, on which this host's
-	 * services may rely. A published port is forwarded, and does not come here. */
+	 * services may rely. A host port is forwarded, and does not come here. */
 	{ "overlay_to_host", "another node", DUAL,
 	  { { SADDR, RANGE }, { FROM_OVERLAY_IP }, { RETURN } } },
 	{ "overlay_to_host", "answers", ALWAYS,

@@ -185,7 +185,7 @@ enum docker_default_route docker_decode_bridges(const cJSON *container, const cJ
 				 json_text_of(settings, "IPAddress"));
 		has_other_gateway |= !cJSON_IsTrue(json_member(network, "Internal"));
 		if (strcmp(driver, "bridge") != 0 && strcmp(driver, "overlay") != 0)
-			continue; /* such as macvlan, which publishes no ports */
+			continue; /* such as macvlan, which has no host ports */
 		if (!cJSON_IsTrue(json_member(network, "Internal")))
 			default_route = DEFAULT_ROUTE_BRIDGE;
 		else if (default_route == DEFAULT_ROUTE_WEFT)

@@ -86,7 +86,7 @@ int netavark_decode(const cJSON *call, bool setup, uint64_t order, struct plugin
 		return 0;
 	ret->name = json_text_of(call, "container_name");
 	ret->holder = plugin_holder(json_text_of(json_member(call, "network"), "name"), ret->name);
-	/* If the container is also on a bridge network, replies from the ports published there must
+	/* If the container is also on a bridge network, replies from its host ports there must
 	 * leave through that bridge. Its default route has metric 100, so we give ours a higher
 	 * metric, which means a lower priority. */
 	json_add(ret->config, "routeMetric", cJSON_CreateNumber(200));

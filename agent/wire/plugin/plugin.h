@@ -77,7 +77,7 @@ bool docker_decode_id(const cJSON *call, struct docker_id *ret);
 int docker_check_network(const cJSON *call, struct err *err);
 int docker_decode_endpoint(const cJSON *call, struct plugin_pod *ret, struct err *err);
 bool docker_has_own_dns(const cJSON *call);
-/* Returns the list of ports that the container publishes, or NULL. */
+/* Returns the list of the container's host ports, or NULL. */
 const cJSON *docker_find_portmap(const cJSON *call);
 /* Reads an item of that list. Any host port from ret->port to *ret_last will do, and if they are 0,
  * any at all. docker_encode_port() narrows the item down to the port that was chosen. */
@@ -92,7 +92,7 @@ bool docker_decode_container(const cJSON *json, const struct docker_id *id, stru
 void docker_encode_endpoint(const cJSON *call, const Weft__Local__Pod *pod, cJSON *ret);
 void docker_encode_join(const struct docker_id *id, cJSON *ret);
 
-/* Who provides a container's default route and publishes its ports. */
+/* Who provides a container's default route and its host ports. */
 enum docker_default_route {
 	DEFAULT_ROUTE_UNKNOWN, /* Docker's API has not answered */
 	DEFAULT_ROUTE_BRIDGE,

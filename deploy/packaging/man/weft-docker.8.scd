@@ -29,7 +29,7 @@ It reads container names and aliases from the Docker API at _SOCKET_, by default
 _/run/docker.sock_. To use a different socket, change the command line with
 *systemctl edit weft-docker*.
 
-For each container with published ports, one more process holds them open and
+For each container with host ports, one more process holds them open and
 keeps *docker-proxy* running for IPv6 visitors. It ends with the container.
 
 Network names are saved in _/var/lib/weft-docker_, because they are not

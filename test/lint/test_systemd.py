@@ -14,7 +14,7 @@ pytestmark = pytest.mark.ci
 
 EXPOSURE = 25  # tenths
 AGENT_EXPOSURE = 26  # systemd counts the capabilities that weftd drops when it has changed its user
-DRIVER_EXPOSURE = 28  # weft-docker opens the ports that containers publish
+DRIVER_EXPOSURE = 28  # weft-docker opens containers' host ports
 SETTING = re.compile(r"^#?(WEFT_[A-Z_]+=.*)$", re.M)
 
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What a runtime can ask for a pod in `runtimeConfig`: hostPorts, bandwidth limits, a MAC."""
+"""What a runtime can ask for a pod in `runtimeConfig`: host ports, bandwidth limits, a MAC."""
 
 from wefttest import Skip
 from wefttest.pod import CONFIG

@@ -564,7 +564,7 @@ def check_host_port(client, near, far):
     traffic.assert_verdicts([Dial(source, pod, f"{name}/80", pod.node.address)
                              for name in traffic.KINDS for source in (near, far, pod)], [])
     pod.remove()
-    step("hostPorts answer")
+    step("host ports answer")
 
 
 def check_policy(nodes, client, near, far):

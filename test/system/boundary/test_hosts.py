@@ -23,10 +23,10 @@ MASQUERADE_ALL = """table inet careless {
 def rig(request):
     with dual.DualCluster(2, [*dual.FLAGS, f"--native-routing={request.param}"]) as cluster:
         n1, n2 = cluster.nodes
-        published = {"portMappings": [{"hostPort": 8080, "containerPort": 8080}]}
+        host_port = {"portMappings": [{"hostPort": 8080, "containerPort": 8080}]}
         made = SimpleNamespace(n1=n1, n2=n2, blog=add_container(n1, "blog", "blog"),
                                watcher=add_container(n1, "watcher", "metrics"),
-                               db=add_container(n2, "db", "shop", runtimeConfig=published))
+                               db=add_container(n2, "db", "shop", runtimeConfig=host_port))
         wait_device(made.blog, made.db, "eth0" if request.param == "auto" else "weft-vx")
         wait_open(*to_host(n1, n2), Dial(made.blog, made.db, "tcp/8080", n2.overlay_address()))
         yield made
@@ -75,7 +75,7 @@ def test_trace_names_the_command_that_opens_the_host(rig):
     wait_closed(rig.blog, rig.n2)
 
 
-def test_trace_does_not_blame_the_host_for_a_published_port(rig):
+def test_trace_does_not_blame_the_host_for_a_host_port(rig):
     report = rig.n1.weftctl("trace", "blog", "n2", 8080, check=False).stdout
     assert "translated to" in report and "route add" not in report
 

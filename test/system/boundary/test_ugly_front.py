@@ -35,7 +35,7 @@ def town():
         n1.weftctl("publish", "443:80,443:80/udp", "web", "--network=shop", "via", "n1")
         n1.weftctl("route", "add", "default", "--network=blog")
         wait_seen(made.far.place, OUTSIDE, 445, cluster.outside, n1.address)
-        made.web.lent, made.web.served = {(address, 443) for address in PUBLIC}, 80
+        made.web.published, made.web.served = {(address, 443) for address in PUBLIC}, 80
         made.far.exit = set(PUBLIC)
         made.visitor, made.hidden = made.add_neighbour(), Party(made.add_outsider().place, "hidden")
         yield made

@@ -183,7 +183,7 @@ def test_compose_project(rig):
     assert_verdicts([Dial(rig.web, rig.db)], [Dial(service(rig.n1, "new"), web), Dial(web, proxy)])
 
 
-def test_published_port_stays_open_to_visitors_who_have_not_come_yet(cluster, rig):
+def test_host_port_stays_open_to_visitors_who_have_not_come_yet(cluster, rig):
     site = add_container(rig.n1, "site", "www", runtimeConfig={
         "portMappings": [{"hostPort": 8080, "containerPort": 80}]})
     idle = add_container(rig.n1, "idle", "www", runtimeConfig={

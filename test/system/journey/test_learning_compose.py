@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Follows docs/guides/flows.md with Compose on three hosts. The store runs before the recording
-begins, and the LAN's router visits its published port."""
+begins, and the LAN's router visits its host port."""
 
 import json
 import pathlib

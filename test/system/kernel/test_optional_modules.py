@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""hostPorts, bandwidth limits and policies on Debian's kernel, which has modules and SCTP. A
+"""Host ports, bandwidth limits and policies on Debian's kernel, which has modules and SCTP. A
 missing module is named, and no request makes the kernel run modprobe."""
 
 import os
@@ -123,7 +123,7 @@ def test_add_check_del_and_status_run_no_modprobe(node):
     os.chmod(SPY, 0o755)
     with open("/proc/sys/kernel/modprobe", "w", encoding="utf-8") as f:
         f.write(SPY)
-    node.ip(f"addr add {UNDERLAY}.99/32 dev eth0")  # the next hostPort reads the addresses anew
+    node.ip(f"addr add {UNDERLAY}.99/32 dev eth0")  # the next host port reads the addresses anew
     for name, asked in (("plain", CONFIG), ("full", asking(BOTH, host_port(8080)))):
         pod = node.pod(name).attach(asked)
         assert pod.cni("CHECK", {**asked, "prevResult": pod.result}) == (0, None)

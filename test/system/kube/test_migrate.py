@@ -89,7 +89,7 @@ def kube(network, guide):
 
 
 def wait_edge(kube, name, pod_range):
-    """This node's pod, once it has an address in that range and answers at its hostPort."""
+    """This node's pod, once it has an address in that range and answers at its host port."""
     selector = ("-l", "app=edge", f"--field-selector=spec.nodeName={name}")
 
     def is_there():

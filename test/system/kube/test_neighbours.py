@@ -158,7 +158,7 @@ class TestMetalLB:
 
 
 class TestIngress:
-    """The real Traefik, in a pod on n1 with a hostPort."""
+    """The real Traefik, in a pod on n1 with a host port."""
 
     @pytest.fixture(scope="class", autouse=True)
     def address(self, kube, app):

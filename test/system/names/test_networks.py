@@ -33,8 +33,8 @@ def cluster():
 @pytest.fixture(scope="module")
 def app(cluster):
     n1, n2 = cluster.nodes
-    published = {"portMappings": [{"hostPort": 8080, "containerPort": 8080}]}
-    made = SimpleNamespace(db=add_container(n1, "db", "shop", runtimeConfig=published),
+    host_port = {"portMappings": [{"hostPort": 8080, "containerPort": 8080}]}
+    made = SimpleNamespace(db=add_container(n1, "db", "shop", runtimeConfig=host_port),
                            web=add_container(n2, "web", "shop"),
                            near=add_container(n1, "near", "blog"),
                            far=add_container(n2, "far", "blog"))
@@ -94,7 +94,7 @@ def test_rig_takes_a_rejection_for_neither_verdict(cluster, app, what):
     assert nobody_listens.name in traffic.answered([is_open], [nobody_listens])
 
 
-def test_published_port_is_open_to_other_networks(app):
+def test_host_port_is_open_to_other_networks(app):
     assert_verdicts([Dial(source, app.db, "tcp/8080", app.db.node.address)
                      for source in (app.near, app.far)])
 

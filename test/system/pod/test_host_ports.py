@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""hostPorts lead to their pod from everywhere and at the right addresses only, follow the node's
+"""Host ports lead to their pod from everywhere and at the right addresses only, follow the node's
 addresses, are repaired, outlive the agent and its records, and leave nothing behind.
 
 kube-ipvs0 is faked by a bridge. kernel/test_optional_modules.py sends SCTP.
@@ -38,7 +38,7 @@ def near(node):
 
 @pytest.fixture(scope="module")
 def plain_table(node, near, far):
-    """The shape of the table before the first hostPort."""
+    """The shape of the table before the first host port."""
     return shape(node)
 
 

@@ -24,7 +24,7 @@ NOBODY = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "--inh-
 # NodePorts. Each of the first three has a twin, 100 above, that leads to OPEN.
 OWN, OTHER, LOCAL, POD, ECHO = 30001, 30002, 30003, 30004, 30005
 FOREIGN = "203.0.113.5"  # any member may send from here through the tunnel
-PUBLISHED = 8080  # of a container
+HOST_PORT = 8080  # of a container
 
 # Connections that must get through when a rule is missing. The words are the rule's comment.
 RULES = {
@@ -244,17 +244,17 @@ def test_pods_still_reach_each_other(pods):
 
 
 def test_container_may_listen_on_a_port_like_ours(scene):
-    """Its host publishes it under another."""
+    """Its host port has another number."""
     n1, n2, _ = scene.cluster.nodes
     n1.nft(f"""table ip docker {{
         chain prerouting {{
             type nat hook prerouting priority dstnat
-            fib daddr type local tcp dport {PUBLISHED} dnat to 172.17.0.2:{PORT}
+            fib daddr type local tcp dport {HOST_PORT} dnat to 172.17.0.2:{PORT}
         }}
     }}
     """)
     with traffic.serving([scene.engine], PORT):
-        assert traffic.ask(n2, n1.address, PUBLISHED)["client"] == n2.address
+        assert traffic.ask(n2, n1.address, HOST_PORT)["client"] == n2.address
 
 
 def test_client_may_send_from_a_port_like_ours(scene):

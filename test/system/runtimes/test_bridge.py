@@ -293,7 +293,7 @@ def internal_network(app):
 
 # ---- ports
 
-def publishing(flags, protocol="tcp", **verdict):
+def host_port_case(flags, protocol="tcp", **verdict):
     def observe(app):
         return (app.try_run("web", flags).returncode == 0 and
                 [app.open_to(app.inspect("web"), protocol=protocol)])
@@ -303,10 +303,10 @@ def publishing(flags, protocol="tcp", **verdict):
 
 for binding in ("", "127.0.0.1:", "0.0.0.0:", "[::]:", "[::1]:", f"{UNDERLAY}.11:",
                 f"[{UNDERLAY6}:11]:"):
-    publishing(f"-p {binding}8080:81", podman=("A port on", ALONE) if "[" in binding else SAME)
-publishing("-p 8080:81/udp", "udp")
-publishing("-p 8079-8080:80-81")
-publishing("--expose 81")
+    host_port_case(f"-p {binding}8080:81", podman=("A port on", ALONE) if "[" in binding else SAME)
+host_port_case("-p 8080:81/udp", "udp")
+host_port_case("-p 8079-8080:80-81")
+host_port_case("--expose 81")
 
 
 @case()
@@ -315,7 +315,7 @@ def visitor_keeps_its_address(app):
 
 
 @case(podman=None)  # A podman bridge fails in this.
-def containers_reach_published_ports(app):
+def containers_reach_host_ports(app):
     web = app.server("-p 8080:81")
     return [bool(app.seen(source, app.host.address, 8080, web)) for source in (web, app.client)]
 

@@ -3,7 +3,7 @@
 Afterwards the runtime, the agent and the kernel must agree exactly (consistency.py).
 
 A node has a fixed number of slots. A Kubelet fills its slots, and then empties and refills one
-after another. A slot's hostPort goes from pod to pod, so a stale rule blocks or misleads the next.
+after another. A slot's host port goes from pod to pod, so a stale rule blocks or misleads the next.
 The seed decides what each thread does, but not how the threads interleave.
 """
 

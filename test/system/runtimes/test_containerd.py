@@ -34,7 +34,7 @@ def cluster(request):
 
 @pytest.fixture(scope="module")
 def near(cluster):
-    """A pod on n1, with a hostPort and limits."""
+    """A pod on n1, with a host port and limits."""
     return cluster.nodes[0].runtime.run(PodSpec(
         "near", ports=[(HOST_PORT, "tcp"), (HOST_PORT, "udp")], rates=(8_000_000, 24_000_000)))
 

@@ -18,7 +18,7 @@ from wefttest.runtimes.engine import AGENT_IS_AWAY
 from wefttest.runtimes.plugins import (
     EXAMPLE,
     SERVER,
-    assert_published,
+    assert_host_port,
     assert_refused,
     fetch,
     shell,
@@ -103,7 +103,7 @@ def restart_dockerd(node, how=signal.SIGKILL):
 
 def test_container_has_its_name_and_port(cluster, web):
     wait_resolves(cluster.nodes, "web.weft", [web])
-    assert_published(cluster, web.node, 8080, web.host_name)
+    assert_host_port(cluster, web.node, 8080, web.host_name)
 
 
 def test_network_can_be_used_straight_after_a_prune(cluster, web):
@@ -230,11 +230,11 @@ def test_weft_takes_over_the_ports_and_the_default_route_from_a_bridge(cluster, 
     shell(n1, f"docker run -d --name two -p 8081:80 {SERVER}; docker network connect weft two")
     two = inspect(n1, "two")
     assert fetch(n2, two.address) == two.host_name
-    assert_published(cluster, n1, 8081, two.host_name)
+    assert_host_port(cluster, n1, 8081, two.host_name)
     assert two.address not in two.run("ip", "route", "get", OUTSIDE)
     shell(n1, "docker network disconnect bridge two")
-    wait_until(lambda: fetch(cluster.outside, n1.address, 8081), 20, "Weft to publish the port")
-    assert_published(cluster, n1, 8081, two.host_name)
+    wait_until(lambda: fetch(cluster.outside, n1.address, 8081), 20, "Weft to map the port")
+    assert_host_port(cluster, n1, 8081, two.host_name)
     assert two.address in two.run("ip", "route", "get", OUTSIDE)
     shell(n1, "docker network disconnect weft two")
     assert_consistent(n1, [web])
@@ -250,7 +250,7 @@ def test_bridge_has_ports_and_default_route_unless_it_is_internal(cluster, web, 
                   docker network connect {bridge} two
                   docker start two""")
     two = inspect(n1, "two")
-    assert_published(cluster, n1, 8081, two.host_name)
+    assert_host_port(cluster, n1, 8081, two.host_name)
     assert bool(shell(n1, "docker port two")) != bool(internal)
     assert (two.address in two.run("ip", "route", "get", OUTSIDE)) == bool(internal)
     assert look_up(two, "example.org") == [EXAMPLE]

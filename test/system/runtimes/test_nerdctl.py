@@ -31,7 +31,7 @@ def assert_web_serves(cluster):
     without_log = [line for line in output.splitlines()
                    if " level=" not in line]
     assert without_log[-1] == "web"
-    plugins.assert_published(cluster, n1, 8080, "web")
+    plugins.assert_host_port(cluster, n1, 8080, "web")
 
 
 def test_container_has_its_name_and_port(cluster):

@@ -13,7 +13,7 @@ from wefttest.runtimes import engine, judge, plugins, releases
 from wefttest.runtimes.consistency import RuntimePod, assert_consistent
 from wefttest.runtimes.plugins import (
     SERVER,
-    assert_published,
+    assert_host_port,
     assert_refused,
     fetch,
     shell,
@@ -67,7 +67,7 @@ def friend(cluster):
 def test_commands_of_the_guide(cluster, web):
     wait_resolves(cluster.nodes, "web.weft", [web])
     assert shell(cluster.nodes[1], ASK_WEB) == web.host_name
-    assert_published(cluster, web.node, 8080, web.host_name)
+    assert_host_port(cluster, web.node, 8080, web.host_name)
 
 
 @pytest.mark.parametrize("option", [
@@ -92,7 +92,7 @@ def test_address_mac_and_ports_survive_a_reload_and_a_second_network(cluster, we
     assert (fixed.address, fixed.mac) == (address, MAC)
     for command in ("reload fixed", "connect podman fixed"):
         shell(n1, f"podman network {command}")
-        assert_published(cluster, n1, 9080, fixed.host_name)
+        assert_host_port(cluster, n1, 9080, fixed.host_name)
     assert shell(n2, "podman run --rm --network weft busybox wget -qO- fixed/hostname") == (
         fixed.host_name)
     shell(n1, "podman rm -f -t 0 fixed")
@@ -110,11 +110,11 @@ def test_container_keeps_its_address_and_sees_a_subnet(cluster, web):
     shell(web.node, "podman rm -f again")
 
 
-def test_container_on_two_networks_publishes_its_port(cluster, web):
+def test_container_on_two_networks_has_its_host_port(cluster, web):
     n2 = cluster.nodes[1]
     db = run(n2, "db", "--network shop")
     shell(n2, f"podman run -d --name two -h two --network shop,weft -p 8081:80 {SERVER}")
-    assert_published(cluster, n2, 8081, "two")
+    assert_host_port(cluster, n2, 8081, "two")
     for pod in (db, web):
         assert shell(n2, f"podman exec two wget -qO- {pod.name}/hostname") == pod.host_name
     assert fetch(db, web.address) == ""

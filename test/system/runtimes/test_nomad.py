@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Nomad with Docker on two nodes: the guide's job, its mapped port, and nothing left after it."""
+"""Nomad with Docker on two nodes: the guide's job, its host port, and nothing left after it."""
 
 import json
 import os
@@ -71,7 +71,7 @@ def test_job_of_the_guide_connects_across_nodes(cluster):
     assert client["NodeName"] != web["NodeName"]
     port, = web["AllocatedResources"]["Shared"]["Ports"]
     name = wait_until(lambda: plugins.fetch(cluster.outside, port["HostIP"], port["Value"]), 60,
-                      "web answers at its mapped port")
+                      "web answers at its host port")
     wait_until(lambda: name in (log := shell(n1, f"nomad alloc logs {client['ID']} client"))
                or NotYet(log), 60, "the client reaches web by name", poll_s=1)
 

@@ -59,7 +59,7 @@ def comparisons(node, pods, records):
     yield "links that rules name", set(POD_LINK.findall(json.dumps(table))) - wanted_links, []
     own = [a["local"] for link in node.json("ip", "-j", "-4", "addr", "show")
            if not link["ifname"].startswith("wf") for a in link["addr_info"]]
-    yield ("hostPorts", [(*key["concat"], *to["concat"])
+    yield ("host ports", [(*key["concat"], *to["concat"])
                          for key, to in elements(table, "map", "host_ports")],
            [(address, protocol, port, pod.address, PORT)
             for pod in pods for port, protocol in pod.ports

@@ -157,7 +157,7 @@ class App:
         return bool(self.seen(source, container.address, 81, container, seconds=ANSWER_S))
 
     def open_to(self, container, port=8080, protocol="tcp"):
-        """From where a published port can be reached."""
+        """From where a host port can be reached."""
         ways_in = {"IPv6": (self.visitor, self.address6), "IPv4": (self.visitor, self.host.address),
                    "127.0.0.1": (self.host, "127.0.0.1"), "::1": (self.host, "::1")}
         # Weft starts docker-proxy while Docker starts the container, and does not wait for it.

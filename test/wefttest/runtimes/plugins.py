@@ -178,7 +178,7 @@ def fetch(place, address, port=80):
                      check=False).stdout.strip()
 
 
-def assert_published(cluster, node, port, host_name):
+def assert_host_port(cluster, node, port, host_name):
     for source, address in ((cluster.outside, node.address), (node, "127.0.0.1")):
         assert fetch(source, address, port) == host_name, f"-p at {address}"
 

@@ -23,10 +23,10 @@ class Party:
     role: str
     network: str = None
     host: "Party" = None  # of a container or a client
-    published: set = field(default_factory=set)  # a container's (address, port) on its host
+    host_ports: set = field(default_factory=set)  # a container's (address, port) on its host
     overlay: set = field(default_factory=set)  # a host's addresses in the pod range
     open_to: set = field(default_factory=set)  # the networks to which a manager has opened a host
-    lent: set = field(default_factory=set)  # a container's (address, port) on the front node
+    published: set = field(default_factory=set)  # a container's (address, port) on the front node
     served: int = None  # its own port, to which those lead
     exit: set = field(default_factory=set)  # the public addresses of a container's exit
 
@@ -36,9 +36,9 @@ def may_reach_container(sender, container, address, port):
         return True
     if sender.role == "front":
         return port == container.served
-    if (address, port) in container.lent:
+    if (address, port) in container.published:
         return sender.role in ("container", "stranger")
-    return (address, port) in container.published and may_address(sender, container.host, address)
+    return (address, port) in container.host_ports and may_address(sender, container.host, address)
 
 
 def may_address(sender, host, address):
@@ -74,7 +74,7 @@ def may_arrive(shot, receiver, source, address, service):
         return True
     if shot.is_forged or receiver.role == "hidden":
         return False
-    is_visit = shot.sender.role == "front" or (shot.address, shot.port) in receiver.lent
+    is_visit = shot.sender.role == "front" or (shot.address, shot.port) in receiver.published
     if is_visit and is_private(source):
         return False
     if receiver.role == "host":

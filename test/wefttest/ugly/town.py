@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Two hosts with an application to protect, and the attackers around them.
 
-    n1   db (shop, with a published port)    near (blog)   vault (internal)   bridged (docker0)
+    n1   db (shop, with a host port)         near (blog)   vault (internal)   bridged (docker0)
     n2   web (shop)                          far (blog)
     neighbour   a machine on the hosts' LAN
     outsider    a machine on n1's other link, as on the public side of a rented machine
@@ -18,7 +18,7 @@ from wefttest.ugly import packets
 from wefttest.ugly.judge import Party
 from wefttest.ugly.siege import Gun, Siege
 
-PUBLISHED = 8080
+HOST_PORT = 8080
 DOCKER = """table inet docker {
     chain out {
         type nat hook postrouting priority srcnat
@@ -54,7 +54,7 @@ class Town(contextlib.ExitStack):
         self.enrol(n1, "init", n1.address)
         self.enrol(n2, *n1.invitation())
         self.hosts = {node: Party(node, "host") for node in self.nodes}
-        ports = {"portMappings": [{"hostPort": PUBLISHED, "containerPort": 80, "protocol": name}
+        ports = {"portMappings": [{"hostPort": HOST_PORT, "containerPort": 80, "protocol": name}
                                   for name in ("tcp", "udp")]}
         self.db = self.add_container(n1, "db", "shop", runtimeConfig=ports)
         self.web = self.add_container(n2, "web", "shop")
@@ -62,7 +62,7 @@ class Town(contextlib.ExitStack):
                                for node, name in ((n1, "near"), (n2, "far")))
         for node, host in self.hosts.items():
             host.overlay = {node.overlay_address(), dual.node_address(node)}
-        self.db.published = {(address, PUBLISHED) for address in self.addresses_of(n1)}
+        self.db.host_ports = {(address, HOST_PORT) for address in self.addresses_of(n1)}
         self.wait_connected()
         self.outside = Party(self.cluster.outside, "stranger")
         return self
@@ -125,8 +125,8 @@ class Town(contextlib.ExitStack):
             yield from ((container.address, 80), (container.address6, 80))
         for node in self.nodes:
             yield from ((address, 22) for address in sorted(self.hosts[node].overlay))
-        yield from ((n1.overlay_address(), 785), (n1.overlay_address(), PUBLISHED),
-                    (n1.address, PUBLISHED), (n2.address, 6785), (GATEWAY, 22), ("127.0.0.1", 22),
+        yield from ((n1.overlay_address(), 785), (n1.overlay_address(), HOST_PORT),
+                    (n1.address, HOST_PORT), (n2.address, 6785), (GATEWAY, 22), ("127.0.0.1", 22),
                     (OUTSIDE, 80))
 
     def load(self, siege, attacker, flows):

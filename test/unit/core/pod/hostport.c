@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who has which hostPort, in a cluster of one. */
+/* Who has which host port, in a cluster of one. */
 #include "core/pod/private.h"
 
 #include "lib/harness.h"

@@ -1,5 +1,5 @@
 # The pods and Services of the tests: a Deployment on all nodes behind a NodePort, a client on every
-# node, one pod behind a NodePort that keeps the client's address, one with a hostPort.
+# node, one pod behind a NodePort that keeps the client's address, one with a host port.
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: web}

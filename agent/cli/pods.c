@@ -41,7 +41,7 @@ static const char *format_rate(struct arena *arena, uint64_t bits_per_s)
 	return arena_printf(arena, "%ju %sbit/s", (uintmax_t)bits_per_s, units[unit]);
 }
 
-/* Lists the pod's hostPorts, as in "8080->80/tcp, [fd00::7]:53->53/udp and 3 more". */
+/* Lists the pod's host ports, as in "8080->80/tcp, [fd00::7]:53->53/udp and 3 more". */
 static void note_ports(struct table *table, const Weft__Local__Pod *pod)
 {
 	enum { SHOWN = 3 };

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Removes conntrack entries that have become stale because a pod's address was freed, a hostPort
+ * Removes conntrack entries that have become stale because a pod's address was freed, a host port
  * was added, or the route to another node was switched to WireGuard. Finding them requires a dump
  * of the whole conntrack table, which is slow. Requests are therefore collected for a while, and a
  * worker thread handles them together.
@@ -24,7 +24,7 @@ struct agent_conntrack {
 		struct conntrack_address *items; /* the addresses of deleted pods, sorted */
 		struct prefix48 prefix6; /* the pods' IPv6 prefix, from the latest request */
 	} waiting, running;
-	/* Newly added hostPorts. The running dump removes older flows to these ports, which lack
+	/* Newly added host ports. The running dump removes older flows to these ports, which lack
 	 * the DNAT that would take them to the pod. */
 	struct port_mappings ports;
 	/* Routes that have just switched to WireGuard. The running dump removes the flows on them

@@ -410,8 +410,8 @@ void agent_watch_close(struct agent *agent);
 /* conntrack.c: removing stale conntrack entries */
 void agent_conntrack_open(struct agent *agent);
 void agent_conntrack_close(struct agent *agent);
-/* Schedules the removal of conntrack entries that have become stale because a hostPort was added or
- * a route was switched to WireGuard. This is cheap if there are none. */
+/* Schedules the removal of conntrack entries that have become stale because a host port was added
+ * or a route was switched to WireGuard. This is cheap if there are none. */
 void agent_conntrack_after_pass(struct agent *agent);
 void agent_conntrack_purge(struct agent *agent, uint32_t ip, struct prefix48 prefix6, bool remote);
 /* Cancels the pending removal of a freed address's conntrack entries. Call this when a new pod gets

@@ -68,7 +68,7 @@ struct host_veth {
 	struct prefix48 prefix6; /* the /48 of its IPv6 host route, if it has one */
 	bool ipv6_only; /* it has no IPv4 route; `ip` is the last 32 bits of its IPv6 address */
 	uint32_t mtu;
-	/* The hostPorts that the kernel forwards to this pod; filled in only at startup. */
+	/* The host ports that the kernel forwards to this pod; filled in only at startup. */
 	size_t n_ports;
 	const struct host_port *ports;
 };
@@ -167,7 +167,7 @@ struct pod_request {
 	/* ADD: the pod's namespace, labels and named ports, or NULL. The data is freed after this
 	 * step, so a request that is saved for later must not use this pointer. */
 	const struct pod_identity *identity;
-	/* ADD: the requested MAC address, hostPorts and bandwidth limits; valid only during this
+	/* ADD: the requested MAC address, host ports and bandwidth limits; valid only during this
 	 * step. */
 	struct pod_caps caps;
 	/* ADD and UPDATE: who the container is (ipam/holders.c), or 0 if that is unknown. */

@@ -130,7 +130,7 @@ struct record_pod {
 	char uid[POD_UID_MAX + 1]; /* the Kubernetes pod UID, or empty */
 	/* The pod's encoded namespace, labels and named ports; borrowed, and empty if unknown. */
 	struct bytes identity;
-	struct pod_caps caps; /* the pod's MAC, hostPorts and bandwidth limits; borrowed */
+	struct pod_caps caps; /* the pod's MAC, host ports and bandwidth limits; borrowed */
 	size_t n_groups;
 	uint32_t groups[POD_GROUPS_MAX]; /* the multicast groups that the pod has joined */
 };

@@ -134,7 +134,7 @@ struct prefix48 {
 
 enum { POD_PORTS_MAX = 1024 };
 
-/* A hostPort: a port on the node that is forwarded to a pod. */
+/* A port on the node that is forwarded to a pod. */
 struct host_port {
 	/* The node address on which the port is open. Empty means all addresses, and 0.0.0.0
 	 * or :: all addresses of one family. */
@@ -166,7 +166,7 @@ struct pod_caps {
 	uint16_t route_metric;
 	struct rate_limit ingress, egress; /* directions are from the pod's point of view */
 	size_t n_ports;
-	const struct host_port *ports; /* the pod's hostPorts, sorted by port and protocol */
+	const struct host_port *ports; /* the pod's host ports, sorted by port and protocol */
 };
 
 /* The public ids of the keys in the cluster secret, with the preferred key first. */

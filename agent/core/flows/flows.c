@@ -42,7 +42,7 @@ static struct ip underlay_of(const struct flows_ctx *ctx, const char *node)
 /* Returns the workload at an address. A pod whose labels have not arrived yet counts as unknown. */
 static struct workload workload_at(struct flows_ctx *ctx, const struct ip *ip, bool *ret_is_here)
 {
-	bool is_loopback = ip->len == 4 && ip->b[0] == 127; /* a local client of a hostPort */
+	bool is_loopback = ip->len == 4 && ip->b[0] == 127; /* a local client of a host port */
 	struct ip own = node_underlay_ip(ctx->policy->node);
 	struct flow_end end = flow_end_at(ctx->policy, is_loopback ? &own : ip);
 	const struct pod_identity *identity = flow_end_identity(ctx->policy, &end);

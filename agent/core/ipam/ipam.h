@@ -245,7 +245,7 @@ struct pod {
 	/* The pod's namespace, labels and named ports, which are shared and reference-counted; NULL
 	 * if unknown. */
 	const struct held_identity *identity;
-	struct pod_caps caps; /* the requested MAC, hostPorts and bandwidth limits; owned */
+	struct pod_caps caps; /* the requested MAC, host ports and bandwidth limits; owned */
 	/* The id of the ADD request that created the pod, by which a retry is recognised. */
 	uint64_t number;
 	uint64_t made_at_s; /* the creation time, in Unix time */
@@ -335,7 +335,7 @@ struct pods {
 	struct instant rewrite_at; /* when to rewrite pods.log after a failed write */
 	uint64_t log_records;      /* the number of records in pods.log */
 	/* When hostports_review() last ran, after a listing of the kernel's veths, a pod with
-	 * hostPorts had lost its host veth. The next run must then update the port forwarding
+	 * host ports had lost its host veth. The next run must then update the port forwarding
 	 * rules, in case the veth is back. */
 	bool has_idle_ports;
 	size_t n_freed, cap_freed;
@@ -384,9 +384,9 @@ void pods_load_record(struct pods *pods, const struct record *record, struct ins
  * block. */
 void pods_quarantine(struct pods *pods, struct blocks *blocks, uint32_t ip, struct instant at);
 
-/* These copy a pod's requested options (MAC address, hostPorts and bandwidth limits) to the heap or
- * into an arena. A copy is needed because the CNI request that carries them is valid for only one
- * step. pod_caps_free() frees a heap copy and zeroes the struct. */
+/* These copy a pod's requested options (MAC address, host ports and bandwidth limits) to the heap
+ * or into an arena. A copy is needed because the CNI request that carries them is valid for only
+ * one step. pod_caps_free() frees a heap copy and zeroes the struct. */
 struct pod_caps pod_caps_copy(const struct pod_caps *caps);
 struct pod_caps pod_caps_copy_into(struct arena *arena, const struct pod_caps *caps);
 void pod_caps_free(struct pod_caps *caps);

@@ -378,9 +378,9 @@ static void fill_record(struct ipam_ctx *ctx, const struct pod *pod, struct reco
 	memcpy(ret->uid, pod->uid, sizeof(ret->uid));
 	for (size_t i = 0; i < pod->n_groups; i++)
 		ret->groups[ret->n_groups++] = pod->groups[i].address;
-	/* `caps` holds what the runtime requested in its ADD, such as hostPorts. We do not have
+	/* `caps` holds what the runtime requested in its ADD, such as host ports. We do not have
 	 * that request for an adopted pod, which is recognised by its missing network name. Its
-	 * hostPorts were merely read from the kernel, and are not saved. */
+	 * host ports were merely read from the kernel, and are not saved. */
 	if (pod->caps.network)
 		ret->caps = pod_caps_copy_into(&ctx->out->arena, &pod->caps);
 	/* `identity` holds the pod's labels. The record needs its own copy, because it is written

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Assigns hostPorts to pods, and ensures that no two pods' ports overlap. The ports are part of a
+ * Assigns host ports to pods, and ensures that no two pods' ports overlap. The ports are part of a
  * pod's CNI capabilities. A pod that has lost its host veth keeps its ports in its record, but they
  * are no longer forwarded, and the next pod to request them gets them, because the DEL may never
  * come. io/dataplane/hostport.c installs the mappings.
@@ -45,7 +45,7 @@ static void replace_ports(struct pod *pod, size_t n, const struct host_port *por
 	pod->caps.n_ports = n;
 }
 
-/* ---- claiming hostPorts for a new pod */
+/* ---- claiming host ports for a new pod */
 
 const struct host_port *hostports_find_family(const struct pod_caps *caps, uint8_t ip_len)
 {
@@ -169,7 +169,7 @@ bool hostports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struc
 	return true;
 }
 
-/* ---- changing and recovering the hostPorts of existing pods */
+/* ---- changing and recovering the host ports of existing pods */
 
 bool hostports_change(struct pod_ctx *ctx, struct pod *pod, const struct pod_request *asked,
 		      struct answer *ret_why)
@@ -186,7 +186,7 @@ bool hostports_change(struct pod_ctx *ctx, struct pod *pod, const struct pod_req
 	return true;
 }
 
-/* Restores from the kernel the hostPorts of a pod whose record was lost. They cannot be written to
+/* Restores from the kernel the host ports of a pod whose record was lost. They cannot be written to
  * pods.log, because that requires the name of the pod's CNI network, which is unknown. */
 static void recover_ports(struct pod_ctx *ctx, const struct host_veth *end)
 {
@@ -200,7 +200,7 @@ static void recover_ports(struct pod_ctx *ctx, const struct host_veth *end)
 		pod_title(pod));
 }
 
-/* Drops the hostPorts that weftd now uses itself, so that the agent's traffic is not forwarded to
+/* Drops the host ports that weftd now uses itself, so that the agent's traffic is not forwarded to
  * the pod. The pod can have such a port if weftd was restarted with different port settings. */
 static void drop_own_ports(struct pod_ctx *ctx, struct pod *pod)
 {

@@ -8,7 +8,7 @@
  * create the veth, and answers. The record is written first, so that an agent that is killed in
  * between still knows the address is in use. A DEL takes the same steps in reverse.
  *
- * static_ip.c handles an ADD that requests a specific address, hostport.c prevents hostPort
+ * static_ip.c handles an ADD that requests a specific address, hostport.c prevents host port
  * conflicts, and gc.c removes the pods that the runtime no longer has.
  */
 #include "core/api/action.h"

@@ -27,22 +27,22 @@ void pod_requests_done(struct pod_requests *requests);
 void pod_requests_run(struct pod_ctx *ctx); /* retries the waiting ADDs, or times them out */
 struct instant pod_requests_deadline(const struct pod_ctx *ctx);
 
-/* ---- hostport.c: assigning hostPorts without conflicts */
+/* ---- hostport.c: assigning host ports without conflicts */
 
-/* The most hostPorts on one node. Each change sorts all of them, so this bounds its cost. */
+/* The most host ports on one node. Each change sorts all of them, so this bounds its cost. */
 enum { PORTS_MAX = 16384 };
 
-/* Checks that the requested hostPorts are available, and reclaims them from terminated pods.
+/* Checks that the requested host ports are available, and reclaims them from terminated pods.
  * Returns false, with the error in *ret_why, if a port is in use or this node cannot provide it.
  * Nothing is reserved, so call this immediately before the pod's record is written. */
 bool hostports_claim(struct pod_ctx *ctx, const struct pod_request *asked, struct answer *ret_why);
 /* Like hostports_claim(), but for an attached pod. On success it replaces the pod's ports. */
 bool hostports_change(struct pod_ctx *ctx, struct pod *pod, const struct pod_request *asked,
 		      struct answer *ret_why);
-/* Returns the first hostPort whose hostIP is `ip_len` bytes long (4 for IPv4, 16 for IPv6), or NULL
- * if there is none. */
+/* Returns the first host port whose hostIP is `ip_len` bytes long (4 for IPv4, 16 for IPv6), or
+ * NULL if there is none. */
 const struct host_port *hostports_find_family(const struct pod_caps *caps, uint8_t ip_len);
-/* Recovers from the kernel the hostPorts of pods whose records were lost. Also drops any hostPort
+/* Recovers from the kernel the host ports of pods whose records were lost. Also drops any host port
  * that weftd now uses itself, which can happen after a restart with different port settings. Call
  * this after reconciling the table of pods with `found`, so that each veth's pod can be looked
  * up. */

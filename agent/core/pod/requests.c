@@ -380,7 +380,7 @@ static void wait_for_address(struct pod_ctx *ctx, const struct request *request)
 static void add_again(struct pod_ctx *ctx, struct pod *pod, const struct request *request)
 {
 	/* A retry carries the same request number as the ADD that created the pod. While a pod has
-	 * no veth, though, another pod can take its hostPorts. If that has happened, treat the
+	 * no veth, though, another pod can take its host ports. If that has happened, treat the
 	 * retry as a new ADD, so that it has to claim the ports again. */
 	bool repeated = pod->number == request->pod.number && pod->number != 0 &&
 			(pod->has_veth || pod->caps.n_ports == request->pod.caps.n_ports);

@@ -9,7 +9,7 @@
 #include "weft/containers.h"
 
 enum {
-	PRIORITY_OF_DNAT = NF_IP_PRI_NAT_DST + 15, /* a Service or a hostPort comes first */
+	PRIORITY_OF_DNAT = NF_IP_PRI_NAT_DST + 15, /* a Service or a host port comes first */
 	PRIORITY_OF_SNAT = NF_IP_PRI_NAT_SRC - 16, /* before front.c keeps the source */
 };
 

@@ -103,7 +103,7 @@ struct dataplane_notices {
 /* Reads pending notifications without waiting. If more are left, the descriptor stays readable. */
 void dataplane_events(struct dataplane *dp, struct dataplane_notices *ret);
 
-/* ---- pods' interfaces and hostPorts */
+/* ---- pods' interfaces and host ports */
 
 /* Lists each host veth with its alias, route and MTU. The arrays are valid until the next call. */
 int veth_list_read(struct dataplane *dp, struct host_veths *ret, struct err *err);
@@ -117,11 +117,11 @@ uint32_t veth_of(struct dataplane *dp, const char *host_if);
  * not query the kernel. */
 uint32_t bandwidth_ifb_of(struct dataplane *dp, const char *host_if);
 
-/* Installs the hostPorts of a pod that was just attached. */
+/* Installs the host ports of a pod that was just attached. */
 int dataplane_open_ports(struct dataplane *dp, const struct attach_pod *pod, struct err *err);
-/* For CNI CHECK: fails if one of the pod's hostPorts is missing from the nftables maps. */
+/* For CNI CHECK: fails if one of the pod's host ports is missing from the nftables maps. */
 int dataplane_check_ports(struct dataplane *dp, const char *host_if, struct err *err);
-/* NAT is decided on a flow's first packet, so a UDP or SCTP flow that began before its hostPort
+/* NAT is decided on a flow's first packet, so a UDP or SCTP flow that began before its host port
  * existed keeps missing the pod until the caller deletes its conntrack entry.
  * dataplane_pop_new_ports() moves the ports that need such a purge into *ret, sorted. */
 bool dataplane_has_new_ports(const struct dataplane *dp);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Combines the pods' hostPorts with the node's addresses to produce the elements of the nftables
- * port maps. Every change rebuilds the whole list. None of this runs unless a pod has a hostPort.
+ * Combines the pods' host ports with the node's addresses to produce the elements of the nftables
+ * port maps. Every change rebuilds the whole list. None of this runs unless a pod has a host port.
  */
 #include "io/dataplane/private.h"
 
@@ -21,7 +21,7 @@ enum { LOOPBACK = 0x7f000001 };
 static int read_addresses(struct dataplane *dp, struct err *err)
 {
 	/* The ifindex of kube-ipvs0. kube-proxy in IPVS mode assigns all Service addresses to this
-	 * device. We skip them, or a hostPort would capture traffic meant for a Service. */
+	 * device. We skip them, or a host port would capture traffic meant for a Service. */
 	uint32_t ipvs;
 	struct dataplane_ports *ports = &dp->ports;
 	struct rtnl_addresses all = { 0 };
@@ -71,7 +71,7 @@ static void add_mapping(struct port_mappings *mappings, const struct dataplane *
 		*VEC_PUSH(mappings->items, mappings->n, mappings->cap) = mapping;
 }
 
-/* Maps one hostPort on every address of the node. The tunnel's addresses are added explicitly: an
+/* Maps one host port on every address of the node. The tunnel's addresses are added explicitly: an
  * audit assigns them only after it has written the maps, so the kernel may not list them yet.
  * Within 127.0.0.0/8 we use only 127.0.0.1 or the port's hostIP, so as not to capture traffic for
  * programs such as systemd-resolved on 127.0.0.53. */
@@ -135,7 +135,7 @@ int dataplane_ports_follow(struct dataplane *dp, struct err *err)
 		const struct want_pod *pod = &pods->by[POD_TABLE_BY_NAME].items[i]->want;
 
 		/* Skip a pod that Weft has cut off (isolated). Its address may now belong to a pod
-		 * on another node, which would then receive the hostPort's traffic. */
+		 * on another node, which would then receive the host port's traffic. */
 		for (size_t k = 0; k < pod->n_ports && !pod->isolated; k++)
 			add_mappings(&mappings, dp, pod, &pod->ports[k]);
 	}
@@ -144,7 +144,7 @@ int dataplane_ports_follow(struct dataplane *dp, struct err *err)
 	return 0;
 }
 
-/* ---- reaching hostPorts through 127.0.0.1 */
+/* ---- reaching host ports through 127.0.0.1 */
 
 static bool serves_loopback(const struct want_pod *pod)
 {
@@ -192,7 +192,7 @@ void dataplane_ports_repair_veths(struct dataplane_pass *pass)
 
 /* ---- the CNI commands ADD and CHECK */
 
-/* Warns if a hostPort asks for a hostIP that the node does not have. This is not an error, because
+/* Warns if a host port asks for a hostIP that the node does not have. This is not an error, because
  * a virtual address may move to this node later. */
 static void warn_of_absent_ip(struct dataplane *dp, const struct want_pod *pod)
 {
@@ -255,7 +255,7 @@ int dataplane_check_ports(struct dataplane *dp, const char *host_if, struct err 
 	return result;
 }
 
-/* ---- tracking the hostPorts whose old conntrack entries must be purged */
+/* ---- tracking the host ports whose old conntrack entries must be purged */
 
 void dataplane_ports_note_pass(const struct dataplane_pass *pass)
 {
@@ -286,7 +286,7 @@ void dataplane_pop_new_ports(struct dataplane *dp, struct port_mappings *ret)
 	}
 }
 
-/* ---- recovering the pods' hostPorts from the kernel at startup */
+/* ---- recovering the pods' host ports from the kernel at startup */
 
 void dataplane_ports_find(struct dataplane *dp, size_t n, struct host_veth *ends)
 {

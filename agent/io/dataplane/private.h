@@ -127,7 +127,7 @@ enum pod_table_order { POD_TABLE_BY_NAME, POD_TABLE_BY_IP, POD_TABLE_BY_LINK, PO
 
 struct pod_table {
 	size_t n, n_suspects, n_with_ports;
-	bool ports_changed; /* hostPorts may have changed; hostport.c clears this */
+	bool ports_changed; /* host ports may have changed; hostport.c clears this */
 	struct dataplane_pods_index {
 		size_t cap;
 		struct dataplane_pod **items; /* the table owns both the arrays and the pods */
@@ -251,11 +251,11 @@ enum {
 };
 
 struct dataplane_ports {
-	struct port_mappings mappings; /* the desired hostPort mappings, sorted */
+	struct port_mappings mappings; /* the desired host port mappings, sorted */
 	size_t n_ips, cap_ips;
 	struct ip *ips; /* the node's addresses; this struct owns the array */
 	bool knows_ips;
-	/* A hostPort may have been added. Flows that began earlier miss the pod until their
+	/* A host port may have been added. Flows that began earlier miss the pod until their
 	 * conntrack entries are deleted. */
 	bool has_new;
 	bool failing;            /* the last pass failed to write the nftables table */
@@ -536,19 +536,19 @@ void mirror_find(struct dataplane_pass *pass);
  * may have changed. */
 bool mirror_repair(struct dataplane_pass *pass);
 
-/* ---- hostPorts (hostport.c) */
+/* ---- host ports (hostport.c) */
 
-/* Updates the desired hostPort maps if the pods' ports or the node's addresses have changed. */
+/* Updates the desired host port maps if the pods' ports or the node's addresses have changed. */
 int dataplane_ports_follow(struct dataplane *dp, struct err *err);
-/* Call this when the host gains or loses an IP address, since hostPorts are mapped on the host's
+/* Call this when the host gains or loses an IP address, since host ports are mapped on the host's
  * addresses. Returns true if it has scheduled a pass to update the mappings. */
 bool dataplane_ports_notify(struct dataplane *dp, const struct rtnl_address *address);
-/* Call these after writing the nftables table. The first records which hostPorts are new, so that
+/* Call these after writing the nftables table. The first records which host ports are new, so that
  * their stale conntrack entries can be deleted. The second, needed only in an audit, restores the
- * route_localnet sysctl on host veths, without which a hostPort cannot be reached at 127.0.0.1. */
+ * route_localnet sysctl on host veths, without which a host port cannot be reached at 127.0.0.1. */
 void dataplane_ports_note_pass(const struct dataplane_pass *pass);
 void dataplane_ports_repair_veths(struct dataplane_pass *pass);
-/* Fills in the hostPorts of each host veth from the kernel's nftables maps. */
+/* Fills in the host ports of each host veth from the kernel's nftables maps. */
 void dataplane_ports_find(struct dataplane *dp, size_t n, struct host_veth *ends);
 
 /* ---- the socket filter for netlink notifications (monitor.c) */

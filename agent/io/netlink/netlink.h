@@ -593,7 +593,7 @@ int wg_write_peers(struct wg_socket *wg, uint32_t ifindex, size_t n, const struc
 
 /* ---- lists of host ports (port_mapping.c) */
 
-/* Maps a port on one of the node's addresses to a pod's port (a hostPort). Each mapping becomes an
+/* Maps a host port on one of the node's addresses to a pod's port. Each mapping becomes an
  * element of an nftables map. */
 
 struct port_mapping {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sorts and searches lists of hostPort mappings. */
+/* Sorts and searches lists of host port mappings. */
 #include "io/netlink/netlink.h"
 
 #include <stdlib.h>

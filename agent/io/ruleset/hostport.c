@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Converts between hostPort mappings and the elements of their nftables maps. */
+/* Converts between host port mappings and the elements of their nftables maps. */
 #include <netinet/in.h> /* must precede the kernel's headers */
 
 #include "io/ruleset/ruleset.h"

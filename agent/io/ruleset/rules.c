@@ -184,7 +184,7 @@ const char *const nft_counters[NFT_COUNTERS] = {
  *                  error to the address that it claims to come from
  *   raw (-300)     before conntrack and all DNAT rules: packets dropped or untracked up to here
  *                  create no conntrack entry, and still have their original addresses
- *   dstnat + 10    after kube-proxy: a Service on a node address takes precedence over a hostPort
+ *   dstnat + 10    after kube-proxy: a Service on a node address takes precedence over a host port
  *   dstnat + 20    after those two
  *   filter (0)     after all DNAT rules
  *   filter + 1000  after all other firewalls (firewalld has filter + 10)
@@ -862,7 +862,7 @@ static const struct row {
 	 */
 	{ "postrouting", "the node asks pods from its address in the range", DUAL,
 	  { { IIF, NO_DEVICE }, { OIF, OVERLAY }, { SADDR, RANGE, NOT }, { SNAT_TO_NODE } } },
-	/* A pod that connects to its own hostPort would receive a packet from its own address, and
+	/* A pod that connects to its own host port would receive a packet from its own address, and
 	 * drop it. We change the source to the node's overlay address. Masquerading is unsuitable:
 	 * a host veth has no address, so the kernel would pick one from an arbitrary device. */
 	{ "postrouting", "a pod reaches its own host port", HOST_PORTS | DUAL,
@@ -972,7 +972,7 @@ static const struct row {
 	{ "check_nat", "pods do not lower the MTU between nodes", DUAL,
 	  { { TOO_BIG }, { IIF, OVERLAY }, { DADDR_IN, NFT_MEMBERS },
 	    { COUNT_DROP, DROP_SPOOFED } } },
-	/* When a pod replies on a DNAT connection, such as a hostPort, the reply's source is
+	/* When a pod replies on a DNAT connection, such as a host port, the reply's source is
 	 * translated back to this node's address. Peers would trust it just like a masqueraded
 	 * packet, so it must not reach Weft's ports either. */
 	{ "check_nat", "other nodes' Weft ports are closed to SNAT", ALWAYS,
@@ -1195,7 +1195,7 @@ static void match_first_destination(struct builder *b, struct ip_prefix network)
 
 /* Matches flows whose original destination is in the Service range. Many LANs lie inside kubeadm's
  * default range, 10.96.0.0/12. We leave the rule out on such a LAN: it could not tell a ClusterIP
- * from the address of a node or load balancer, and would block hostPorts and NodePorts too. */
+ * from the address of a node or load balancer, and would block host ports and NodePorts too. */
 static void match_cluster_ip(struct builder *b)
 {
 	struct ip_prefix range = b->six ? b->settings->services.v6 : b->settings->services.v4;

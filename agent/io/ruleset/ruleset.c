@@ -91,7 +91,7 @@ struct ruleset {
 	struct ruleset_filter filter;
 	struct ruleset_counts counts;
 	struct ruleset_doubts doubts;
-	bool filter_due; /* changes, for example to policies or hostPorts, are waiting for a pass */
+	bool filter_due; /* changes, such as to policies or host ports, are waiting for a pass */
 	bool settled;    /* a pass has succeeded, so later differences are another program's work */
 	bool differs;    /* `want` may differ from `have` */
 	bool stale;      /* `have` may differ from the kernel */

@@ -13,7 +13,7 @@
  *   rules.c           the fixed sets, chains and rules, as data; begin here
  *   schema.c          the settings that they depend on; names and keys
  *   diff.c            reads, compares and writes chains, sets and counters
- *   elements.c        the same for the elements of a set; hostport.c fills the maps of hostPorts
+ *   elements.c        the same for the elements of a set; hostport.c fills the maps of host ports
  *   rules_policy.c    turns a compiled network policy into rules
  *   policy_objects.c  keeps the chains and sets of policies for as long as a pod uses them
  *   policy.c          says which chains each pod has
@@ -151,7 +151,7 @@ struct ruleset_settings {
 	bool transports;  /* the WireGuard device exists or is wanted */
 	uint16_t wg_port; /* WireGuard's UDP port, or 0 if WireGuard is not in use */
 	bool filtering;   /* some pod has a policy chain; ruleset.c sets this */
-	bool host_ports;  /* some pod has a hostPort; ruleset.c sets this */
+	bool host_ports;  /* some pod has a host port; ruleset.c sets this */
 	bool is_gateway;  /* this node is the gateway of a route to an outside network */
 	bool has_targets; /* a local pod is the target of a published port */
 	bool is_router;   /* net.ipv4.ip_forward is on; ruleset.c sets this */
@@ -365,7 +365,7 @@ void ruleset_want_pod(struct ruleset *ruleset, const char *host_if, uint32_t ip,
 /* Undoes all calls of ruleset_want_member(), ruleset_want_run() and ruleset_want_pod(). */
 void ruleset_forget_peers_and_pods(struct ruleset *ruleset);
 
-/* Replaces all desired hostPort mappings. A pass is then needed, which ruleset_filter_is_due()
+/* Replaces all desired host port mappings. A pass is then needed, which ruleset_filter_is_due()
  * reports. */
 void ruleset_want_ports(struct ruleset *ruleset, const struct port_mappings *mappings);
 
@@ -391,7 +391,7 @@ bool ruleset_want_services(struct ruleset *ruleset, const struct service_ranges 
  * the listed changes to the kernel. We also keep the callbacks in `filter`, through which later
  * passes read the policy's chains and sets. */
 void ruleset_want_filter(struct ruleset *ruleset, const struct filter *filter);
-/* Returns true while changes to policies or hostPorts are waiting for a transaction. */
+/* Returns true while changes to policies or host ports are waiting for a transaction. */
 bool ruleset_filter_is_due(const struct ruleset *ruleset);
 
 /* ---- watching and updating the kernel's table */
@@ -453,7 +453,7 @@ void ruleset_report_errors(const struct ruleset *ruleset, struct kernel_report *
  * blocks the pod then, and the next pass restores the table.
  */
 int ruleset_allow_pod(struct ruleset *ruleset, const char *host_if, uint32_t ip, struct err *err);
-/* Commits all pending changes without waiting for a pass, so that a new pod's hostPorts work as
+/* Commits all pending changes without waiting for a pass, so that a new pod's host ports work as
  * soon as it is attached. Returns -EOPNOTSUPP if the kernel lacks the NAT modules. */
 int ruleset_open_ports(struct ruleset *ruleset, const char *host_if, struct err *err);
 
@@ -708,19 +708,19 @@ void ruleset_ranges_put(struct netlink_batch *batch, const struct ruleset_set_ki
 /* ---- ports of the node that are forwarded to pods (hostport.c) */
 
 /*
- * Fills the hostPort maps, one for each address family, which the rules in rules.c use. Maps and
- * rules exist only while some pod has a hostPort. They cost one lookup per new connection.
+ * Fills the host port maps, one for each address family, which the rules in rules.c use. Maps and
+ * rules exist only while some pod has a host port. They cost one lookup per new connection.
  *
  * Keys include the destination address, so a port without a hostIP needs an element for each
  * address of the node. `fib daddr type local` would be simpler, but with IPVS it would match every
  * Service address too.
  */
 
-/* Replaces the desired contents of the hostPort maps with `mappings`. `maps` points to two entries:
- * the IPv4 map (NFT_HOST_PORTS) and the IPv6 map (NFT_HOST_PORTS6). */
+/* Replaces the desired contents of the host port maps with `mappings`. `maps` points to two
+ * entries: the IPv4 map (NFT_HOST_PORTS) and the IPv6 map (NFT_HOST_PORTS6). */
 void ruleset_ports_want(struct elements *maps, const struct port_mappings *mappings);
 /* Fills the set NFT_WEFT_PORTS with the ports on which agents and tunnels listen. Unlike the
- * hostPort maps, this set exists even if no pod has a hostPort. */
+ * host port maps, this set exists even if no pod has a host port. */
 void ruleset_ports_want_own(struct elements *set, const struct ruleset_settings *settings);
-/* Reads the kernel's hostPort mappings, sorted. The caller frees them, even on failure. */
+/* Reads the kernel's host port mappings, sorted. The caller frees them, even on failure. */
 int ruleset_ports_read(struct netlink *nl, struct port_mappings *ret, struct err *err);

@@ -27,7 +27,7 @@ static const char *format_conflist(const struct cni_conflist *list, struct arena
 
 /* Adds other programs' plugins from the old list to ours, and returns their number. Each keeps its
  * position before or after Weft: on reaching "weft" in the old list, our entries move to the
- * end. portmap is left out, because Weft maps hostPorts itself. */
+ * end. portmap is left out, because Weft maps host ports itself. */
 static int copy_foreign_plugins(const cJSON *from, cJSON *to)
 {
 	int n_ours = cJSON_GetArraySize(to), to_move = n_ours;

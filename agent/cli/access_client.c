@@ -69,10 +69,10 @@ static const Weft__Local__Client *find_client(const struct call *call)
 
 static struct access_entry read_name(const struct call *call)
 {
-	struct access_entry entry = { ACCESS_CLIENT, .has_exit = call->exit };
+	struct access_entry entry = { ACCESS_CLIENT, .client.has_exit = call->exit };
 	struct err err = { 0 };
 
-	if (text_parse_word(call->arg, entry.name, ACCESS_NAME_MAX, TEXT_SMALL "-",
+	if (text_parse_word(call->arg, entry.client.name, ACCESS_NAME_MAX, TEXT_SMALL "-",
 			    "a name of lower-case letters, digits and '-'", &err) < 0)
 		die(call, EXIT_USAGE, "%s", err.text);
 	return entry;
@@ -121,11 +121,12 @@ static const char *endpoint_text(const struct call *call, const Weft__Local__Hub
 					    : arena_printf(call->arena, "%s:%u", host, hub->port);
 }
 
-static const char *dns_line(struct arena *arena, const struct access_entry *client)
+static const char *dns_line(struct arena *arena, const struct access_entry *client,
+			    uint32_t address)
 {
 	char network[NAME_LEN_MAX + 1];
-	const char *line = arena_printf(
-		arena, "DNS = %s", text_ip4(TEXT_BUF(IP4), access_name_server(client->address)));
+	const char *line = arena_printf(arena, "DNS = %s",
+					text_ip4(TEXT_BUF(IP4), access_name_server(address)));
 
 	for (const char *list = client->scopes; access_next_scope(&list, network);)
 		line = print_list_add(arena, line, "%s.weft", network);
@@ -193,14 +194,13 @@ static const char *format_file(const struct call *call, const struct access_entr
 	struct ledger ledger = { .config = *ledger_fetch(call).config };
 	struct prefix48 prefix6 = ledger_prefix6(&ledger);
 	struct prefix range = ledger.config.range;
-	struct access_entry entry = *added, *client = &entry;
+	uint32_t address = (entries_find(&ledger.config, added) ?: added)->client.address;
 	struct arena *arena = call->arena;
 	const char *own, *dns = cluster.dns, *allowed = prefix_text(arena, ip_prefix_from4(range));
 
-	client->address = (entries_find(&ledger.config, added) ?: added)->address;
-	own = prefix_text(arena, ip_prefix_of_host(ip_from4(client->address)));
+	own = prefix_text(arena, ip_prefix_of_host(ip_from4(address)));
 	if (*status->range6) {
-		struct ip_prefix ip6 = ip_prefix_of_host(ip6_of(prefix6, range, client->address));
+		struct ip_prefix ip6 = ip_prefix_of_host(ip6_of(prefix6, range, address));
 
 		own = print_list_add(arena, own, "%s", prefix_text(arena, ip6));
 		allowed = print_list_add(arena, allowed, "%s",
@@ -209,14 +209,14 @@ static const char *format_file(const struct call *call, const struct access_entr
 	if (cluster.services)
 		allowed = print_list_add(arena, allowed, "%s", cluster.services);
 	FOR_EACH_ENTRY (route, &ledger.config)
-		if (route->kind == ACCESS_ROUTE && entries_share_scope(route, client))
+		if (route->kind == ACCESS_ROUTE && entries_share_scope(route, added))
 			allowed = print_list_add(arena, allowed, "%s",
-						 access_allowed_ips(arena, route->prefix));
+						 access_allowed_ips(arena, route->route.prefix));
 	/* IPv6 too, even if pods have none, so that nothing leaves the laptop another way. */
-	if (client->has_exit)
+	if (added->client.has_exit)
 		allowed = "0.0.0.0/0, ::/0";
 	if (!dns)
-		dns = hub->has_names ? dns_line(arena, client) : "";
+		dns = hub->has_names ? dns_line(arena, added, address) : "";
 	return arena_printf(arena,
 			    "[Interface]\nPrivateKey = %s\nAddress = %s\n%sMTU = %d\n\n"
 			    "[Peer]\nPublicKey = %s\nEndpoint = %s\nAllowedIPs = %s\n"
@@ -271,7 +271,7 @@ static void print_file(const struct call *call, const Weft__Local__Client *clien
 static enum exit_status run_add(const struct call *call)
 {
 	struct access_entry entry = read_name(call);
-	const char *private_key = choose_key(call, &entry.key);
+	const char *private_key = choose_key(call, &entry.client.key);
 	const Weft__Local__QueryNode *node;
 	const Weft__Local__Client *client;
 	struct cluster_lines cluster = { 0 };

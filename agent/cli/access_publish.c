@@ -62,9 +62,9 @@ static struct access_entry read_ports(const struct call *call)
 
 	for (char *rest = arena_strdup(call->arena, call->arg), *text;
 	     (text = strsep(&rest, ","));) {
-		struct port_range *range = &entry.ports[entry.n_ports];
+		struct port_range *range = &entry.ports.ranges[entry.ports.n];
 
-		if (entry.n_ports++ == PORT_RANGES_MAX)
+		if (entry.ports.n++ == PORT_RANGES_MAX)
 			die(call, EXIT_USAGE, "give at most %d ports or ranges", PORT_RANGES_MAX);
 		if (!read_range(text, range))
 			die(call, EXIT_USAGE,
@@ -73,7 +73,7 @@ static struct access_entry read_ports(const struct call *call)
 		if (range->to != range->first && range->last - range->first >= SHIFTED_PORTS_MAX)
 			die(call, EXIT_USAGE, "%s: a range of more than %d ports cannot be mapped",
 			    text, SHIFTED_PORTS_MAX);
-		for (const struct port_range *other = entry.ports; other < range; other++)
+		for (const struct port_range *other = entry.ports.ranges; other < range; other++)
 			if (port_ranges_overlap(*other, *range))
 				die(call, EXIT_USAGE, "%s: each port can be given only once", text);
 	}
@@ -89,12 +89,12 @@ static void read_target(const struct call *call, struct access_entry *entry)
 		!target[strspn(target, is_selector ? TEXT_ALNUM "._-/=," : TEXT_ALNUM "._-")];
 
 	while (is_valid && is_selector && *list)
-		is_valid = access_next_scope(&list, entry->target) &&
-			   strchr(entry->target + 1, '=');
+		is_valid = access_next_scope(&list, entry->ports.target) &&
+			   strchr(entry->ports.target + 1, '=');
 	if (!is_valid)
 		die(call, EXIT_USAGE, "expected a name, or labels like app=web, got '%.80s'",
 		    target);
-	strcpy(entry->target, target);
+	strcpy(entry->ports.target, target);
 	access_read_scopes(call, entry);
 	if (strchr(entry->scopes, ','))
 		die(call, EXIT_USAGE, "give only one network or namespace");
@@ -120,8 +120,8 @@ static const Weft__Local__QueryNode *await_node(const struct call *call, const c
 
 static bool has_port(const struct access_entry *entry, uint32_t protocol, uint32_t port)
 {
-	for (size_t i = 0; entry && i < entry->n_ports; i++)
-		if (port_range_has(entry->ports[i], (uint8_t)protocol, (uint16_t)port))
+	for (size_t i = 0; entry && i < entry->ports.n; i++)
+		if (port_range_has(entry->ports.ranges[i], (uint8_t)protocol, (uint16_t)port))
 			return true;
 	return false;
 }
@@ -134,10 +134,10 @@ static void undo(const struct call *call, const struct ledger_config *before,
 				  *front = entries_front(before);
 	struct access_entry new = { ACCESS_PORTS };
 
-	for (size_t i = 0; i < added->n_ports; i++)
-		if (!has_port(old, added->ports[i].protocol, added->ports[i].first))
-			new.ports[new.n_ports++] = added->ports[i];
-	if (new.n_ports > 0)
+	for (size_t i = 0; i < added->ports.n; i++)
+		if (!has_port(old, added->ports.ranges[i].protocol, added->ports.ranges[i].first))
+			new.ports.ranges[new.ports.n++] = added->ports.ranges[i];
+	if (new.ports.n > 0)
 		access_remove(call, &new);
 	if (front)
 		access_add(call, old ?: front);
@@ -181,13 +181,13 @@ static void print_result(const struct call *call, const struct access_entry *add
 		const Weft__Local__Publication *one = status->publications[i];
 		const char *ports;
 
-		if (strcmp(one->target, added->target) != 0 ||
+		if (strcmp(one->target, added->ports.target) != 0 ||
 		    strcmp(one->route->scopes, added->scopes) != 0)
 			continue;
-		ports = arena_printf(call->arena, "port%s %s of %s", plural(added->n_ports),
+		ports = arena_printf(call->arena, "port%s %s of %s", plural(added->ports.n),
 				     call->arg, one->route->gateways[0]->node);
 		if (*one->targets)
-			show_sentence("%s now lead%s to %s", ports, added->n_ports == 1 ? "s" : "",
+			show_sentence("%s now lead%s to %s", ports, added->ports.n == 1 ? "s" : "",
 				      one->targets);
 		else
 			show_sentence("%s will lead to %s", ports, one->target);
@@ -284,8 +284,8 @@ static enum exit_status run_remove(const struct call *call)
 	if (call->json)
 		json_end(call, json_with("removed", call->arg));
 	else
-		show_line("port%s %s %s closed", plural(entry.n_ports), call->arg,
-			  entry.n_ports == 1 ? "is" : "are");
+		show_line("port%s %s %s closed", plural(entry.ports.n), call->arg,
+			  entry.ports.n == 1 ? "is" : "are");
 	return EXIT_OK;
 }
 

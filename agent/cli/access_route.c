@@ -19,7 +19,7 @@ static struct access_entry read_prefix(const struct call *call)
 	if (!ip_eq(&first, &prefix.ip))
 		die(call, EXIT_USAGE, "%s has host bits; did you mean %s/%u?", call->arg,
 		    text_ip(TEXT_BUF(IP), first.b, first.len), prefix.len);
-	return (struct access_entry){ ACCESS_ROUTE, .prefix = prefix };
+	return (struct access_entry){ ACCESS_ROUTE, .route = { prefix } };
 }
 
 /* A node's name has a letter, and neither a slash nor a colon. */
@@ -47,11 +47,11 @@ static void advise_clients(const struct call *call, const struct ledger_config *
 	FOR_EACH_ENTRY (client, before)
 		if (client->kind == ACCESS_CLIENT && entries_share_scope(client, route) &&
 		    !(old && entries_share_scope(client, old)))
-			client_query_names_add(&clients, client->name);
+			client_query_names_add(&clients, client->client.name);
 	if (clients.n > 0)
 		show_sentence("to use it from %s, append %s to AllowedIPs there",
 			      client_query_names_text(TEXT_BUF(NAMES), &clients),
-			      access_allowed_ips(call->arena, route->prefix));
+			      access_allowed_ips(call->arena, route->route.prefix));
 }
 
 static void name_losers(const struct access_entry *old, const struct access_entry *route)
@@ -131,7 +131,7 @@ static enum exit_status run_add(const struct call *call)
 	access_read_scopes(call, &route);
 	rows = ledger_fetch(call);
 	access_read_nodes(call, &rows, call->args[2], &route);
-	if (route.prefix.ip.len == 16 && !*client_ask_status(call, 0)->range6)
+	if (route.route.prefix.ip.len == 16 && !*client_ask_status(call, 0)->range6)
 		die(call, EXIT_FAILED, "pods have no IPv6 here: set WEFT_FAMILIES=v4,v6 first");
 	access_add(call, &route);
 	if (call->json) {

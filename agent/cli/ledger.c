@@ -2,6 +2,7 @@
 /* Reads the ledger and sends commands to its leader, both through the agent. */
 #include "cli/cli.h"
 #include "cli/print.h"
+#include "core/ledger/ledger.h"
 #include "wire/disk/disk.h"
 #include "wire/peer/peer.h"
 
@@ -40,28 +41,33 @@ void ledger_send(const struct call *call, const struct command *command)
 	client_ask(call, REQUEST(COMMAND, .command = packed), CLIENT_CHANGE_MS);
 }
 
+static void print_entry(const struct access_entry *entry)
+{
+	const struct ip_prefix *to = &entry->route.prefix;
+
+	switch (entry->kind) {
+	case ACCESS_CLIENT:
+		return print_line(stderr, "  client %s for %s", entry->client.name, entry->scopes);
+	case ACCESS_ROUTE:
+		return print_line(stderr, "  route %s/%u for %s",
+				  text_ip(TEXT_BUF(IP), to->ip.b, to->ip.len), to->len,
+				  entry->scopes);
+	case ACCESS_MULTICAST:
+		return print_line(stderr, "  multicast for %s", entry->scopes);
+	case ACCESS_HOST:
+		return print_line(stderr, "  route to a host for %s", entry->scopes);
+	case ACCESS_EXIT:
+		return print_line(stderr, "  exit for %s", entry->scopes);
+	case ACCESS_PORTS:
+		return print_line(stderr, "  published ports of %s in %s", entry->ports.target,
+				  entry->scopes);
+	}
+}
+
 void ledger_print_access(const struct ledger_config *config, const char *heading)
 {
 	if (config->n_access > 0)
 		print_line(stderr, "%s", heading);
-	for (size_t i = 0; i < config->n_access; i++) {
-		const struct access_entry *entry = &config->access[i];
-		const struct ip_prefix *to = &entry->prefix;
-
-		if (entry->kind == ACCESS_CLIENT)
-			print_line(stderr, "  client %s for %s", entry->name, entry->scopes);
-		else if (entry->kind == ACCESS_ROUTE)
-			print_line(stderr, "  route %s/%u for %s",
-				   text_ip(TEXT_BUF(IP), to->ip.b, to->ip.len), to->len,
-				   entry->scopes);
-		else if (entry->kind == ACCESS_HOST)
-			print_line(stderr, "  route to a host for %s", entry->scopes);
-		else if (entry->kind == ACCESS_EXIT)
-			print_line(stderr, "  exit for %s", entry->scopes);
-		else if (entry->kind == ACCESS_PORTS)
-			print_line(stderr, "  published ports of %s in %s", entry->target,
-				   entry->scopes);
-		else
-			print_line(stderr, "  multicast for %s", entry->scopes);
-	}
+	FOR_EACH_ENTRY (entry, config)
+		print_entry(entry);
 }

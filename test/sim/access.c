@@ -36,9 +36,10 @@ void access_toggle_client(struct world *world, struct node *node, const struct s
 {
 	struct access_entry client = { ACCESS_CLIENT, .n_nodes = 1, .nodes = { node->uid } };
 
-	snprintf(client.name, sizeof(client.name), "c%u", step->value % KERNEL_CLIENTS_MAX);
+	snprintf(client.client.name, sizeof(client.client.name), "c%u",
+		 step->value % KERNEL_CLIENTS_MAX);
 	strcpy(client.scopes, step->value / KERNEL_CLIENTS_MAX % 2 ? "lab" : "weft");
-	world_random_bytes(world, RNG_WORK, &client.key, sizeof(client.key));
+	world_random_bytes(world, RNG_WORK, &client.client.key, sizeof(client.client.key));
 	toggle_entry(world, node, client);
 }
 
@@ -51,7 +52,7 @@ void access_toggle_route(struct world *world, struct node *node, const struct st
 		ACCESS_ROUTE,
 		.n_nodes = step->node == step->other ? 1 : 2,
 		.nodes = { node->uid, world->nodes[step->other].uid },
-		.prefix = { { { 192, 168, step->value % 2 }, 4 }, 24 },
+		.route.prefix = { { { 192, 168, step->value % 2 }, 4 }, 24 },
 	};
 	const struct access_entry *old = entries_find(newest_config(world), &route);
 
@@ -91,7 +92,7 @@ void access_request_client_address(struct world *world, struct node *node, const
 	FOR_EACH_ENTRY (entry, newest_config(world)) {
 		node = entry->kind == ACCESS_CLIENT ? node_by_uid(world, &entry->nodes[0]) : NULL;
 		if (node && node->host_up && !node->wants_leave && !node->left)
-			work_add_exact(world, node, NULL, entry->address);
+			work_add_exact(world, node, NULL, entry->client.address);
 	}
 }
 

@@ -42,8 +42,9 @@ static const struct want_client *wanted_client(const struct node *node,
 	const struct want_access *want = core_access(node->core);
 
 	for (size_t i = 0; i < want->n_clients; i++)
-		if (want->clients[i].ip == client->address &&
-		    memcmp(&want->clients[i].key, &client->key, sizeof(client->key)) == 0)
+		if (want->clients[i].ip == client->client.address &&
+		    memcmp(&want->clients[i].key, &client->client.key,
+			   sizeof(client->client.key)) == 0)
 			return &want->clients[i];
 	return NULL;
 }
@@ -54,7 +55,7 @@ static bool is_connected(struct node *node, const struct access_entry *client)
 
 	for (size_t i = 0; want && i < node->kernel.n_ends; i++)
 		if (strcmp(node->kernel.ends[i].seen.host_if, want->host_if) == 0)
-			return node->kernel.ends[i].seen.ip == client->address;
+			return node->kernel.ends[i].seen.ip == client->client.address;
 	return false;
 }
 
@@ -62,25 +63,26 @@ static void check_client(struct world *world, struct node *node, const struct ac
 {
 	char ip[16];
 
-	if (price_covers_loss(world, node, block_of(world, client->address)))
+	if (price_covers_loss(world, node, block_of(world, client->client.address)))
 		return;
 	for (size_t i = 0; i < node->kernel.n_ends; i++) {
 		const struct kernel_end *end = &node->kernel.ends[i];
 
-		if (end->seen.ip == client->address && !end->is_client)
+		if (end->seen.ip == client->client.address && !end->is_client)
 			world_violation(world, "A1",
 					"a pod on n%u has %s, the address of client %s",
-					node->index + 1, watch_dotted(client->address, ip),
-					client->name);
+					node->index + 1, watch_dotted(client->client.address, ip),
+					client->client.name);
 	}
 	if (node->kernel.n_ops == 0 && is_connected(node, client))
-		node->kernel.clients[node->kernel.n_clients++] = client->key;
+		node->kernel.clients[node->kernel.n_clients++] = client->client.key;
 }
 
 static bool was_connected(const struct node *node, const struct access_entry *client)
 {
 	for (size_t i = 0; i < node->kernel.n_clients; i++)
-		if (memcmp(&node->kernel.clients[i], &client->key, sizeof(client->key)) == 0)
+		if (memcmp(&node->kernel.clients[i], &client->client.key,
+			   sizeof(client->client.key)) == 0)
 			return true;
 	return false;
 }
@@ -95,7 +97,7 @@ void access_check_step(struct world *world, struct node *node)
 		if (is_client_of(entry, node) && was_connected(node, entry) &&
 		    !wanted_client(node, entry))
 			world_violation(world, "A2", "n%u disconnects client %s", node->index + 1,
-					entry->name);
+					entry->client.name);
 }
 
 /* ---- A3: gateways */
@@ -106,7 +108,7 @@ static const struct want_access_route *wanted_route(const struct node *node,
 	const struct want_access *want = core_access(node->core);
 
 	for (size_t i = 0; i < want->n_routes; i++)
-		if (ip_prefix_eq(want->routes[i].gateway.prefix, route->prefix))
+		if (ip_prefix_eq(want->routes[i].gateway.prefix, route->route.prefix))
 			return &want->routes[i];
 	return NULL;
 }
@@ -224,7 +226,7 @@ static struct census take_census(struct world *world)
 		FOR_EACH_ENTRY (entry, newest_config(world))
 			if (is_client_of(entry, node))
 				*VEC_PUSH(census.all, census.n, census.cap) =
-					(struct resident){ node, entry->address,
+					(struct resident){ node, entry->client.address,
 							   .network = entry->scopes };
 	}
 	return census;
@@ -269,7 +271,7 @@ static const char *judge_client(struct world *world, struct node *node,
 
 		if (entry->kind == ACCESS_ROUTE && strstr(entry->scopes, client->scopes) &&
 		    (n_routes == want->n_routes ||
-		     !ip_prefix_eq(want->routes[n_routes++], entry->prefix)))
+		     !ip_prefix_eq(want->routes[n_routes++], entry->route.prefix)))
 			return "keeps a client from a route";
 	}
 	return n_routes < wanted_client(node, client)->n_routes ? "opens a route to a client"
@@ -398,7 +400,7 @@ static const char *judge_multicast(const struct world *world, const struct node 
 	const char *flaw;
 
 	for (size_t i = 0; i < all->n_multicasts; i++)
-		if (all->multicasts[i].vni == scope->vni)
+		if (all->multicasts[i].vni == scope->multicast.vni)
 			want = &all->multicasts[i];
 	if (!want)
 		return "lacks multicast for a scope";

@@ -55,15 +55,14 @@ static void hash_text(struct siphash *hash, const char *text)
 	siphash_update(hash, text, strlen(text) + 1);
 }
 
+/* By its encoding, which has every field of its kind. */
 static void hash_entry(struct siphash *hash, const struct access_entry *entry)
 {
-	hash_text(hash, entry->name);
-	hash_text(hash, entry->scopes);
-	siphash_update(hash, entry->nodes, entry->n_nodes * sizeof(entry->nodes[0]));
-	siphash_update(hash, &entry->key, sizeof(entry->key));
-	siphash_update(hash, entry->prefix.ip.b, entry->prefix.ip.len);
-	siphash_u64(hash, (uint64_t)entry->address << 32 | (uint64_t)entry->vni << 16 |
-				  (uint64_t)entry->prefix.len << 8 | entry->kind);
+	SCOPED_ARENA(arena);
+	struct bytes encoded = peer_command_encode(
+		&(struct command){ .op = COMMAND_ACCESS, .access = { *entry } }, &arena);
+
+	siphash_update(hash, encoded.data, encoded.len);
 }
 
 static void hash_config(struct siphash *hash, const struct ledger_config *config)

@@ -18,14 +18,14 @@ enum { RETRY_MS = 2000, DNS_PORT = 53 };
 static bool is_our_client(const struct access_ctx *ctx, const struct access_entry *entry)
 {
 	return entry->kind == ACCESS_CLIENT && access_has_node(entry, &ctx->settings->uid) &&
-	       blocks_of_ip(&ctx->ipam->blocks, entry->address);
+	       blocks_of_ip(&ctx->ipam->blocks, entry->client.address);
 }
 
 static bool has_client(const struct access_ctx *ctx, const struct own_block *block)
 {
 	FOR_EACH_ENTRY (entry, &ctx->view->config)
 		if (is_our_client(ctx, entry) &&
-		    blocks_of_ip(&ctx->ipam->blocks, entry->address) == block)
+		    blocks_of_ip(&ctx->ipam->blocks, entry->client.address) == block)
 			return true;
 	return false;
 }
@@ -62,7 +62,8 @@ static struct bytes identity_of(struct access_ctx *ctx, const struct access_entr
 				(struct label){ LABEL_NETWORK, out_text(ctx->out, "%s", network) };
 		labels[n++] = (struct label){ out_text(ctx->out, LABEL_MEMBER "%s", network), "" };
 	}
-	labels[n++] = (struct label){ out_text(ctx->out, LABEL_NAME "%s", client->name), "" };
+	labels[n++] =
+		(struct label){ out_text(ctx->out, LABEL_NAME "%s", client->client.name), "" };
 	labels[n++] = (struct label){ LABEL_CLIENT, "" };
 	return identity_pack(&(struct pod_identity){ ns, { n, labels } }, &ctx->out->arena);
 }
@@ -72,14 +73,14 @@ static struct bytes identity_of(struct access_ctx *ctx, const struct access_entr
  * never 0, because 0 marks a pod that was recovered from the kernel after its record was lost. */
 static uint64_t number_of(const struct access_entry *client)
 {
-	return siphash24(client->key.b, client->scopes, strlen(client->scopes)) | 1;
+	return siphash24(client->client.key.b, client->scopes, strlen(client->scopes)) | 1;
 }
 
 static struct pod *pod_of(const struct access_ctx *ctx, const struct access_entry *client)
 {
 	char id[sizeof(CLIENT_ID) + ACCESS_NAME_MAX] = CLIENT_ID;
 
-	memcpy(id + strlen(CLIENT_ID), client->name, strlen(client->name));
+	memcpy(id + strlen(CLIENT_ID), client->client.name, strlen(client->client.name));
 	return pods_find(&ctx->ipam->pods, id, CLIENT_IFNAME);
 }
 
@@ -96,7 +97,7 @@ static bool attach_client(struct access_ctx *ctx, const struct access_entry *cli
 	struct record_pod record = {
 		.container_id = CLIENT_ID,
 		.ifname = CLIENT_IFNAME,
-		.ip = client->address,
+		.ip = client->client.address,
 		.prefix6 = ipv6_for_new_pod(ctx->ipam),
 		.number = number_of(client),
 		.mtu = CLIENT_MTU,
@@ -105,10 +106,11 @@ static bool attach_client(struct access_ctx *ctx, const struct access_entry *cli
 	};
 
 	if (!enforce_admits(ctx->policy, true, &(struct answer){ 0 }) ||
-	    !blocks_alloc_exact(&ctx->ipam->blocks, ctx->out->now, client->address))
+	    !blocks_alloc_exact(&ctx->ipam->blocks, ctx->out->now, client->client.address))
 		return false;
-	memcpy(record.container_id + strlen(CLIENT_ID), client->name, sizeof(client->name));
-	memcpy(record.pod, client->name, sizeof(client->name));
+	memcpy(record.container_id + strlen(CLIENT_ID), client->client.name,
+	       sizeof(client->client.name));
+	memcpy(record.pod, client->client.name, sizeof(client->client.name));
 	record.identity = identity_of(ctx, client);
 	lifecycle_record(ctx->pod, &record, 0);
 	return true;
@@ -176,14 +178,15 @@ static struct want_client want_client(struct access_ctx *ctx, const struct acces
 {
 	const struct ledger_config *config = &ctx->view->config;
 	struct ip_prefix *routes = arena_array(&ctx->arena, 2 * config->n_access, sizeof(*routes));
-	struct want_client want = {
-		.ip = pod->ip, .key = client->key, .routes = routes, .has_exit = client->has_exit
-	};
+	struct want_client want = { .ip = pod->ip,
+				    .key = client->client.key,
+				    .routes = routes,
+				    .has_exit = client->client.has_exit };
 
 	memcpy(want.host_if, pod->host_if, sizeof(want.host_if));
 	FOR_EACH_ENTRY (entry, config) {
 		if (entry->kind == ACCESS_ROUTE && scope_may_use(entry, pod->identity))
-			routes[want.n_routes++] = entry->prefix;
+			routes[want.n_routes++] = entry->route.prefix;
 		if (entry->kind == ACCESS_HOST && entries_share_scope(entry, client))
 			want.n_routes += list_host(ctx, &entry->nodes[0], routes + want.n_routes);
 	}
@@ -281,10 +284,11 @@ bool clients_refuse(struct access_ctx *ctx, const struct flow *flow)
 	if (!client)
 		return false;
 	FOR_EACH_ENTRY (entry, config)
-		if (ip_prefix_has(entry->prefix, &flow->to) && entries_share_scope(entry, client))
+		if (entry->kind == ACCESS_ROUTE && ip_prefix_has(entry->route.prefix, &flow->to) &&
+		    entries_share_scope(entry, client))
 			return false;
 	if (!prefix_has(config->range, ip_to4(&to)))
-		return !client->has_exit || !front_is_internet(ctx, &flow->to);
+		return !client->client.has_exit || !front_is_internet(ctx, &flow->to);
 	if (access_is_of_namespaces(client))
 		return !is_pod_of(ctx, client, to) &&
 		       !(flow->port == DNS_PORT &&

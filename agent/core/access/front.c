@@ -45,7 +45,7 @@ static struct prefix_list list_inside(const struct access_ctx *ctx, struct arena
 		add_inside(&list, items, ip6_of_blocks(ctx->ipam->ipv6.prefix, range, range));
 	FOR_EACH_ENTRY (entry, config)
 		if (entry->kind == ACCESS_ROUTE)
-			add_inside(&list, items, entry->prefix);
+			add_inside(&list, items, entry->route.prefix);
 	return list;
 }
 

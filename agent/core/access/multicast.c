@@ -207,7 +207,7 @@ void multicast_want(struct access_ctx *ctx)
 		if (entry->kind != ACCESS_MULTICAST)
 			continue;
 		want = &all[ctx->want.n_multicasts++];
-		want->vni = entry->vni;
+		want->vni = entry->multicast.vni;
 		want->mtu = UINT16_MAX;
 		want_listeners(ctx, entry, want);
 		if (want->n_pods > 0)

@@ -80,7 +80,7 @@ static bool is_in_foreign_route(const struct access_ctx *ctx, const struct membe
 				const struct ip *address)
 {
 	FOR_EACH_ENTRY (entry, &ctx->view->config)
-		if (entry->kind == ACCESS_ROUTE && ip_prefix_has(entry->prefix, address) &&
+		if (entry->kind == ACCESS_ROUTE && ip_prefix_has(entry->route.prefix, address) &&
 		    !access_has_node(entry, &member->uid))
 			return true;
 	return false;

@@ -36,16 +36,16 @@ bool ports_is_target(const struct access_entry *entry, const struct named_pod *p
 
 	if (pod->address != pod->ip || !scope_has_container(entry->scopes, pod->identity))
 		return false;
-	if (strchr(entry->target, '='))
-		return has_labels(pod->identity, entry->target);
-	memcpy(label + strlen(LABEL_NAME), entry->target, sizeof(entry->target));
-	return identity_label(pod->identity, label) || strcmp(pod->name, entry->target) == 0;
+	if (strchr(entry->ports.target, '='))
+		return has_labels(pod->identity, entry->ports.target);
+	memcpy(label + strlen(LABEL_NAME), entry->ports.target, sizeof(entry->ports.target));
+	return identity_label(pod->identity, label) || strcmp(pod->name, entry->ports.target) == 0;
 }
 
 static uint16_t find_public_port(const struct access_entry *entry, const struct flow *flow)
 {
-	for (size_t i = 0; i < entry->n_ports; i++) {
-		struct port_range ports = entry->ports[i];
+	for (size_t i = 0; i < entry->ports.n; i++) {
+		struct port_range ports = entry->ports.ranges[i];
 		uint16_t port = (uint16_t)(flow->port - ports.to + ports.first);
 
 		if (port_range_has(ports, flow->protocol, port))
@@ -64,7 +64,8 @@ uint16_t ports_of_flow(const struct access_ctx *ctx, const struct flow *flow)
 	    pod.ip != ip_to4(&to))
 		return 0;
 	FOR_EACH_ENTRY (entry, &ctx->view->config)
-		if (find_public_port(entry, flow) && ports_is_target(entry, &pod))
+		if (entry->kind == ACCESS_PORTS && find_public_port(entry, flow) &&
+		    ports_is_target(entry, &pod))
 			return find_public_port(entry, flow);
 	return 0;
 }
@@ -195,7 +196,7 @@ static uint32_t id_of(const struct access_entry *entry)
 
 	siphash_init(&hash, (const uint8_t[16]){ 0 });
 	siphash_update(&hash, entry->scopes, strlen(entry->scopes) + 1);
-	siphash_update(&hash, entry->target, strlen(entry->target));
+	siphash_update(&hash, entry->ports.target, strlen(entry->ports.target));
 	return (uint32_t)siphash_final(&hash);
 }
 
@@ -216,8 +217,8 @@ void ports_want(struct access_ctx *ctx)
 			continue;
 		front->n_publications++;
 		want->id = id_of(entry);
-		want->n_ports = entry->n_ports;
-		memcpy(want->ports, entry->ports, sizeof(want->ports));
+		want->n_ports = entry->ports.n;
+		memcpy(want->ports, entry->ports.ranges, sizeof(want->ports));
 		list_targets(ctx, entry, want);
 		has_targets |= want->local.n > 0;
 	}

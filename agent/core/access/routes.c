@@ -96,7 +96,7 @@ static struct want_gateway choose_gateway(const struct access_ctx *ctx,
 					  const struct access_entry *route)
 {
 	const struct uid *gateway = routes_gateway(ctx, route, &ctx->settings->uid);
-	struct want_gateway want = { route->prefix, GATEWAY_NONE };
+	struct want_gateway want = { route->route.prefix, GATEWAY_NONE };
 
 	if (gateway == &ctx->settings->uid)
 		want.state = GATEWAY_HERE;
@@ -163,14 +163,21 @@ bool routes_run(struct access_ctx *ctx)
 
 /* ---- who may use a route */
 
+static bool leads_to(const struct access_ctx *ctx, const struct access_entry *entry,
+		     const struct ip *to, bool is_from_client)
+{
+	if (entry->kind == ACCESS_EXIT)
+		return !is_from_client && front_is_internet(ctx, to);
+	return entry->kind == ACCESS_ROUTE && ip_prefix_has(entry->route.prefix, to);
+}
+
 const struct access_entry *routes_of_flow(const struct access_ctx *ctx, const struct flow *flow)
 {
 	struct ip from = flow_end_twin(ctx->policy, &flow->from, 4);
 	bool is_client = entries_client_at(&ctx->view->config, ip_to4(&from));
 
 	FOR_EACH_ENTRY (entry, &ctx->view->config)
-		if ((entry->kind == ACCESS_EXIT ? !is_client && front_is_internet(ctx, &flow->to)
-						: ip_prefix_has(entry->prefix, &flow->to)) &&
+		if (leads_to(ctx, entry, &flow->to, is_client) &&
 		    scope_may_use(entry, acl_identity_at(ctx->policy->policies, ip_to4(&from))))
 			return entry;
 	return NULL;

@@ -27,8 +27,7 @@ enum {
 
 /* ---- the entries that the ledger stores */
 
-/* The feature that a ledger entry configures. The numbers are sent between nodes, so they must not
- * change. */
+/* The feature that a ledger entry configures. */
 enum access_kind {
 	ACCESS_CLIENT,
 	ACCESS_ROUTE,
@@ -58,6 +57,28 @@ static inline bool port_ranges_overlap(struct port_range a, struct port_range b)
  * followed by the name of a namespace. */
 #define SCOPE_NAMESPACE "namespace/"
 
+/* Published ports lead to the pods with the target's name, or with its KEY=VALUE labels. */
+struct access_ports {
+	char target[NAME_LEN_MAX + 1];
+	size_t n;
+	struct port_range ranges[PORT_RANGES_MAX];
+};
+
+struct access_client {
+	char name[ACCESS_NAME_MAX + 1];
+	struct wg_pk key;
+	uint32_t address; /* chosen by the leader */
+	bool has_exit;    /* it may reach the internet through its node */
+};
+
+struct access_route {
+	struct ip_prefix prefix;
+};
+
+struct access_multicast {
+	uint16_t vni; /* the VXLAN id, chosen by the leader */
+};
+
 /* One entry. A client is identified by its name, a route by its prefix, a multicast entry by its
  * scope, an open host by its node, and published ports by their target and scope. There is at most
  * one exit. */
@@ -66,16 +87,14 @@ struct access_entry {
 	char scopes[NAME_LEN_MAX + 1]; /* a comma-separated list of scopes */
 	size_t n_nodes;
 	struct uid nodes[ACCESS_GATEWAYS_MAX]; /* a client's node, gateways, or the open host */
-	char name[ACCESS_NAME_MAX + 1];        /* a client's name */
-	struct wg_pk key;                      /* a client's WireGuard public key */
-	uint32_t address;                      /* a client's address, chosen by the leader */
-	struct ip_prefix prefix;               /* a route's destination */
-	uint16_t vni;  /* a multicast scope's VXLAN id, chosen by the leader */
-	bool has_exit; /* a client may reach the internet through its node */
-	/* Published ports lead to the pods with this name, or with these KEY=VALUE labels. */
-	char target[NAME_LEN_MAX + 1];
-	size_t n_ports;
-	struct port_range ports[PORT_RANGES_MAX];
+	/* Test `kind` before you read a member. An open host and an exit have none. The largest
+	 * comes first, because an initialiser that names none is only sure to zero that one. */
+	union {
+		struct access_ports ports;
+		struct access_client client;
+		struct access_route route;
+		struct access_multicast multicast;
+	};
 };
 
 struct access_change {

@@ -18,9 +18,11 @@ static size_t entry_bytes(const struct access_entry *entry)
 {
 	/* A later command may give such an entry more nodes. */
 	size_t n_nodes = access_uses_front(entry) ? ACCESS_GATEWAYS_MAX : entry->n_nodes;
+	size_t bytes = 64 + 18 * n_nodes + strlen(entry->scopes);
 
-	return 64 + 18 * n_nodes + strlen(entry->name) + strlen(entry->scopes) +
-	       strlen(entry->target) + 16 * entry->n_ports;
+	if (entry->kind == ACCESS_PORTS)
+		return bytes + strlen(entry->ports.target) + 16 * entry->ports.n;
+	return bytes + (entry->kind == ACCESS_CLIENT ? strlen(entry->client.name) : 0);
 }
 
 size_t entries_bytes(const struct ledger_config *config)
@@ -32,16 +34,31 @@ size_t entries_bytes(const struct ledger_config *config)
 	return bytes;
 }
 
+static bool is_same(const struct access_entry *a, const struct access_entry *b)
+{
+	switch (a->kind) {
+	case ACCESS_CLIENT:
+		return strcmp(a->client.name, b->client.name) == 0;
+	case ACCESS_ROUTE:
+		return ip_prefix_eq(a->route.prefix, b->route.prefix);
+	case ACCESS_MULTICAST:
+		return strcmp(a->scopes, b->scopes) == 0;
+	case ACCESS_HOST:
+		return access_has_node(a, &b->nodes[0]);
+	case ACCESS_PORTS:
+		return strcmp(a->ports.target, b->ports.target) == 0 &&
+		       strcmp(a->scopes, b->scopes) == 0;
+	case ACCESS_EXIT:
+		break;
+	}
+	return true;
+}
+
 const struct access_entry *entries_find(const struct ledger_config *config,
 					const struct access_entry *like)
 {
 	FOR_EACH_ENTRY (entry, config)
-		if (entry->kind == like->kind && strcmp(entry->name, like->name) == 0 &&
-		    ip_prefix_eq(entry->prefix, like->prefix) &&
-		    strcmp(entry->target, like->target) == 0 &&
-		    ((entry->kind != ACCESS_MULTICAST && entry->kind != ACCESS_PORTS) ||
-		     strcmp(entry->scopes, like->scopes) == 0) &&
-		    (entry->kind != ACCESS_HOST || access_has_node(entry, &like->nodes[0])))
+		if (entry->kind == like->kind && is_same(entry, like))
 			return entry;
 	return NULL;
 }
@@ -49,7 +66,7 @@ const struct access_entry *entries_find(const struct ledger_config *config,
 const struct access_entry *entries_client_at(const struct ledger_config *config, uint32_t address)
 {
 	FOR_EACH_ENTRY (entry, config)
-		if (entry->kind == ACCESS_CLIENT && entry->address == address)
+		if (entry->kind == ACCESS_CLIENT && entry->client.address == address)
 			return entry;
 	return NULL;
 }
@@ -67,10 +84,10 @@ bool entries_share_scope(const struct access_entry *a, const struct access_entry
 
 const char *entries_title(char text[static TEXT_ENTRY_MAX], const struct access_entry *entry)
 {
-	const struct ip_prefix *prefix = &entry->prefix;
+	const struct ip_prefix *prefix = &entry->route.prefix;
 
 	if (entry->kind == ACCESS_CLIENT)
-		text_line(text, "client %s", entry->name);
+		text_line(text, "client %s", entry->client.name);
 	else if (entry->kind == ACCESS_ROUTE)
 		text_line(text, "route to %s/%u",
 			  text_ip(TEXT_BUF(IP), prefix->ip.b, prefix->ip.len), prefix->len);
@@ -80,8 +97,8 @@ const char *entries_title(char text[static TEXT_ENTRY_MAX], const struct access_
 		text_line(text, "exit");
 	else if (entry->kind == ACCESS_PORTS)
 		text_line(text, "published port %s%s",
-			  entries_port_text(TEXT_BUF(ENTRY), *entry->ports),
-			  entry->n_ports > 1 ? " with others" : "");
+			  entries_port_text(TEXT_BUF(ENTRY), *entry->ports.ranges),
+			  entry->ports.n > 1 ? " with others" : "");
 	else
 		text_line(text, "multicast for %s", entry->scopes);
 	return text;
@@ -91,7 +108,7 @@ const struct access_entry *entries_route_into(const struct ledger_config *config
 					      struct ip_prefix prefix)
 {
 	FOR_EACH_ENTRY (entry, config)
-		if (entry->kind == ACCESS_ROUTE && ip_prefix_overlaps(entry->prefix, prefix))
+		if (entry->kind == ACCESS_ROUTE && ip_prefix_overlaps(entry->route.prefix, prefix))
 			return entry;
 	return NULL;
 }
@@ -180,8 +197,8 @@ static uint32_t choose_address(const struct ledger *ledger, const struct uid *no
 
 	FOR_EACH_ENTRY (entry, &ledger->config)
 		if (is_client_of(entry, node) &&
-		    ledger_owns(ledger, node, block_of(ledger, entry->address)))
-			address = free_address_after(ledger, entry->address) ?: address;
+		    ledger_owns(ledger, node, block_of(ledger, entry->client.address)))
+			address = free_address_after(ledger, entry->client.address) ?: address;
 	if (address)
 		return address;
 	allocator_init(&allocator, ledger, node, (uint32_t)ledger->n_attached);
@@ -207,7 +224,7 @@ static bool suits_node(const struct access_entry *client, const struct peer_row 
  * client whose private key nobody has, since weftctl shows the key only after a success. */
 static bool repeats_client(const struct access_entry *client, const struct access_entry *old)
 {
-	return old && memcmp(&old->key, &client->key, sizeof(old->key)) == 0 &&
+	return old && memcmp(&old->client.key, &client->client.key, sizeof(old->client.key)) == 0 &&
 	       uid_eq(&old->nodes[0], &client->nodes[0]) &&
 	       strcmp(old->scopes, client->scopes) == 0;
 }
@@ -229,20 +246,20 @@ static void prepare_client(const struct ledger *ledger, struct access_entry *cli
 					     : "no Kubernetes Node, so its clients need --network");
 		return;
 	}
-	client->address = choose_address(ledger, &node->uid);
-	if (RULE(client_has_address, !client->address))
+	client->client.address = choose_address(ledger, &node->uid);
+	if (RULE(client_has_address, !client->client.address))
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "that node cannot get another block of addresses; see 'weftctl ipam'");
 	FOR_EACH_ENTRY (entry, &ledger->config)
 		if (entry->kind == ACCESS_CLIENT &&
-		    RULE(client_key_is_new,
-			 memcmp(&entry->key, &client->key, sizeof(entry->key)) == 0))
+		    RULE(client_key_is_new, memcmp(&entry->client.key, &client->client.key,
+						   sizeof(entry->client.key)) == 0))
 			ledger_reply(reply, OUTCOME_DENIED, "the client %s already has this key",
-				     entry->name);
+				     entry->client.name);
 	if (RULE(client_name_is_new, entries_find(&ledger->config, client)))
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "there is already a client %s; remove it first to give it a new key",
-			     client->name);
+			     client->client.name);
 }
 
 /* Returns false for special-purpose prefixes, such as loopback, link-local and multicast. A route
@@ -271,7 +288,7 @@ static void prepare_route(const struct ledger *ledger, const struct access_entry
 			  struct reply *reply)
 {
 	struct prefix range4 = ledger->config.range;
-	struct ip_prefix range = route->prefix.ip.len == 4
+	struct ip_prefix range = route->route.prefix.ip.len == 4
 					 ? ip_prefix_from4(range4)
 					 : ip6_of_blocks(ledger_prefix6(ledger), range4, range4);
 
@@ -279,17 +296,18 @@ static void prepare_route(const struct ledger *ledger, const struct access_entry
 	 * routes would also capture the other's traffic. They must therefore use the same
 	 * gateways. */
 	FOR_EACH_ENTRY (entry, &ledger->config)
-		if (entry->kind == ACCESS_ROUTE && entry->prefix.len != route->prefix.len &&
-		    ip_prefix_overlaps(entry->prefix, route->prefix) &&
+		if (entry->kind == ACCESS_ROUTE &&
+		    entry->route.prefix.len != route->route.prefix.len &&
+		    ip_prefix_overlaps(entry->route.prefix, route->route.prefix) &&
 		    RULE(nested_routes_agree, !has_same_nodes(entry, route)))
 			ledger_reply(reply, OUTCOME_DENIED,
 				     "this prefix overlaps the %s, which has other gateways",
 				     entries_title(TEXT_BUF(ENTRY), entry));
-	if (RULE(route_spares_range, ip_prefix_overlaps(route->prefix, range)))
+	if (RULE(route_spares_range, ip_prefix_overlaps(route->route.prefix, range)))
 		ledger_reply(reply, OUTCOME_DENIED, "a %s would capture the pods' own range, %s/%u",
 			     entries_title(TEXT_BUF(ENTRY), route),
 			     text_ip(TEXT_BUF(IP), range.ip.b, range.ip.len), range.len);
-	else if (RULE(route_is_routable, !is_routable(route->prefix)))
+	else if (RULE(route_is_routable, !is_routable(route->route.prefix)))
 		ledger_reply(reply, OUTCOME_DENIED,
 			     "a route cannot include loopback, link-local or multicast addresses");
 }
@@ -299,7 +317,7 @@ static void prepare_host(const struct ledger *ledger, const struct access_entry 
 {
 	const struct peer_row *node = ledger_member(ledger, &host->nodes[0]);
 
-	if (!node || RULE(host_is_one_node, host->n_nodes != 1 || host->prefix.ip.len > 0))
+	if (!node || RULE(host_is_one_node, host->n_nodes != 1))
 		ledger_reply(reply, OUTCOME_DENIED, "that node is not in the cluster");
 	else if (RULE(host_is_plain, *node->node_ref))
 		ledger_reply(reply, OUTCOME_DENIED,
@@ -310,7 +328,7 @@ static void prepare_host(const struct ledger *ledger, const struct access_entry 
 static bool has_vni(const struct ledger_config *config, uint16_t vni)
 {
 	FOR_EACH_ENTRY (entry, config)
-		if (entry->vni == vni)
+		if (entry->kind == ACCESS_MULTICAST && entry->multicast.vni == vni)
 			return true;
 	return false;
 }
@@ -322,9 +340,10 @@ static void prepare_multicast(const struct ledger *ledger, struct access_entry *
 {
 	const struct access_entry *old = entries_find(&ledger->config, multicast);
 
-	multicast->vni = old ? old->vni : (uint16_t)ledger->version;
-	while (!old && (multicast->vni == 0 || has_vni(&ledger->config, multicast->vni)))
-		multicast->vni++;
+	multicast->multicast.vni = old ? old->multicast.vni : (uint16_t)ledger->version;
+	while (!old && (multicast->multicast.vni == 0 ||
+			has_vni(&ledger->config, multicast->multicast.vni)))
+		multicast->multicast.vni++;
 }
 
 static void prepare_entry(const struct ledger *ledger, struct access_entry *entry,
@@ -344,7 +363,7 @@ static void prepare_entry(const struct ledger *ledger, struct access_entry *entr
 			     "room for more",
 			     config->n_access);
 	else if (entry->kind == ACCESS_CLIENT && repeats_client(entry, old))
-		entry->address = old->address;
+		entry->client.address = old->client.address;
 	else if (entry->kind == ACCESS_CLIENT)
 		prepare_client(ledger, entry, reply);
 	else if (entry->kind == ACCESS_ROUTE)
@@ -373,8 +392,8 @@ bool entries_apply(struct ledger *ledger, const struct access_change *change, st
 	ledger->version++;
 	put_list(ledger, is_this, old, change->removes ? NULL : &entry);
 	if (!change->removes && entry.kind == ACCESS_CLIENT &&
-	    !ledger_owns(ledger, &entry.nodes[0], block_of(ledger, entry.address)))
-		ledger_set_block(ledger, block_of(ledger, entry.address), BLOCK_OWNED,
+	    !ledger_owns(ledger, &entry.nodes[0], block_of(ledger, entry.client.address)))
+		ledger_set_block(ledger, block_of(ledger, entry.client.address), BLOCK_OWNED,
 				 &entry.nodes[0], EVIDENCE_GRANTED);
 	return true;
 }

@@ -141,30 +141,30 @@ static bool is_same_range(struct port_range a, struct port_range b)
 /* Removes the ranges that `asked` has too. Returns how many those were. */
 static size_t subtract_ports(struct access_entry *entry, const struct access_entry *asked)
 {
-	size_t n_before = entry->n_ports;
+	size_t n_before = entry->ports.n;
 
-	entry->n_ports = 0;
+	entry->ports.n = 0;
 	for (size_t i = 0; i < n_before; i++) {
 		bool goes = false;
 
-		for (size_t k = 0; k < asked->n_ports; k++)
-			goes |= is_same_range(entry->ports[i], asked->ports[k]);
+		for (size_t k = 0; k < asked->ports.n; k++)
+			goes |= is_same_range(entry->ports.ranges[i], asked->ports.ranges[k]);
 		if (!goes)
-			entry->ports[entry->n_ports++] = entry->ports[i];
+			entry->ports.ranges[entry->ports.n++] = entry->ports.ranges[i];
 	}
-	return n_before - entry->n_ports;
+	return n_before - entry->ports.n;
 }
 
 static void check_is_free(const struct access_entry *holder, struct port_range ports,
 			  struct reply *reply)
 {
-	for (size_t i = 0; i < holder->n_ports; i++)
-		if (RULE(port_is_free, port_ranges_overlap(holder->ports[i], ports)))
+	for (size_t i = 0; i < holder->ports.n; i++)
+		if (RULE(port_is_free, port_ranges_overlap(holder->ports.ranges[i], ports)))
 			ledger_reply(
 				reply, OUTCOME_DENIED,
 				"port %s is already published for %.60s in %.60s; remove it first",
-				entries_port_text(TEXT_BUF(ENTRY), holder->ports[i]),
-				holder->target, holder->scopes);
+				entries_port_text(TEXT_BUF(ENTRY), holder->ports.ranges[i]),
+				holder->ports.target, holder->scopes);
 }
 
 /* The new ranges go last, where io/access expects them. `old` is NULL for a new target. */
@@ -173,26 +173,26 @@ static void merge_ports(const struct ledger *ledger, const struct access_entry *
 {
 	struct access_entry asked = *new;
 
-	if (RULE(ports_are_whole, asked.n_ports == 0 || !*asked.target || !*asked.scopes ||
+	if (RULE(ports_are_whole, asked.ports.n == 0 || !*asked.ports.target || !*asked.scopes ||
 					  strchr(asked.scopes, ',')))
 		return ledger_reply(reply, OUTCOME_DENIED,
 				    "give some ports, a target, and one network or namespace");
-	new->n_ports = old ? old->n_ports : 0;
+	new->ports.n = old ? old->ports.n : 0;
 	if (old)
-		memcpy(new->ports, old->ports, sizeof(new->ports));
+		memcpy(new->ports.ranges, old->ports.ranges, sizeof(new->ports.ranges));
 	(void)subtract_ports(new, &asked);
-	for (size_t i = 0; i < asked.n_ports && reply->outcome == OUTCOME_OK; i++) {
-		if (RULE(ports_are_valid, !is_valid(asked.ports[i])))
+	for (size_t i = 0; i < asked.ports.n && reply->outcome == OUTCOME_OK; i++) {
+		if (RULE(ports_are_valid, !is_valid(asked.ports.ranges[i])))
 			return ledger_reply(reply, OUTCOME_DENIED, "these ports are not valid");
-		if (RULE(ports_have_room, new->n_ports == PORT_RANGES_MAX))
+		if (RULE(ports_have_room, new->ports.n == PORT_RANGES_MAX))
 			return ledger_reply(reply, OUTCOME_DENIED,
 					    "a target can have %d ports or ranges",
 					    PORT_RANGES_MAX);
-		check_is_free(new, asked.ports[i], reply);
+		check_is_free(new, asked.ports.ranges[i], reply);
 		FOR_EACH_ENTRY (entry, &ledger->config)
-			if (entry != old)
-				check_is_free(entry, asked.ports[i], reply);
-		new->ports[new->n_ports++] = asked.ports[i];
+			if (entry->kind == ACCESS_PORTS && entry != old)
+				check_is_free(entry, asked.ports.ranges[i], reply);
+		new->ports.ranges[new->ports.n++] = asked.ports.ranges[i];
 	}
 }
 
@@ -228,10 +228,11 @@ bool entries_front_remove(struct ledger *ledger, const struct access_entry *aske
 			n_removed += entry.kind == ACCESS_EXIT ? subtract_exit(&entry, asked)
 							       : subtract_ports(&entry, asked);
 		if (entry.kind != asked->kind ||
-		    (entry.kind == ACCESS_EXIT ? *entry.scopes != '\0' : entry.n_ports > 0))
+		    (entry.kind == ACCESS_EXIT ? *entry.scopes != '\0' : entry.ports.n > 0))
 			list[config.n_access++] = entry;
 	}
-	if (RULE(front_removes_what_exists, n_removed == 0 || n_removed < asked->n_ports)) {
+	if (RULE(front_removes_what_exists,
+		 n_removed < (asked->kind == ACCESS_PORTS ? asked->ports.n ?: 1 : 1))) {
 		ledger_reply(
 			reply, OUTCOME_DENIED, "%s",
 			asked->kind == ACCESS_EXIT

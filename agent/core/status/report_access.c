@@ -17,10 +17,10 @@ static Weft__Local__Client *client_of(struct status_ctx *ctx, const struct acces
 {
 	Weft__Local__Client *client = OUT_NEW(ctx->out, client);
 
-	client->name = out_text(ctx->out, "%s", entry->name);
-	client->address = report_text_ip4(ctx, entry->address);
+	client->name = out_text(ctx->out, "%s", entry->client.name);
+	client->address = report_text_ip4(ctx, entry->client.address);
 	client->node = node_text(ctx, &entry->nodes[0]);
-	client->has_exit = entry->has_exit;
+	client->has_exit = entry->client.has_exit;
 	client->networks = out_text(ctx->out, "%s", entry->scopes);
 	return client;
 }
@@ -32,8 +32,9 @@ Weft__Local__Route *report_access_route(struct status_ctx *ctx, const struct acc
 
 	route->prefix = access_uses_front(entry)
 				? "default"
-				: out_text(ctx->out, "%s/%u", report_text_ip(ctx, entry->prefix.ip),
-					   entry->prefix.len);
+				: out_text(ctx->out, "%s/%u",
+					   report_text_ip(ctx, entry->route.prefix.ip),
+					   entry->route.prefix.len);
 	route->scopes = out_text(ctx->out, "%s", entry->scopes);
 	if (through && !routes_gateway_is_down(ctx->access, through))
 		route->through = node_text(ctx, through);
@@ -182,7 +183,8 @@ void report_access_metrics(struct status_ctx *ctx, struct scrape *scrape)
 		const struct access_entry *client = entries_client_at(&ctx->view->config, last->ip);
 
 		if (client)
-			metrics_add(scrape, METRIC_CLIENT_HANDSHAKE, client->name, last->at_s);
+			metrics_add(scrape, METRIC_CLIENT_HANDSHAKE, client->client.name,
+				    last->at_s);
 	}
 	for (size_t i = 0; i < all->n_routes; i++)
 		for (size_t k = 0; k < all->routes[i]->n_gateways; k++) {

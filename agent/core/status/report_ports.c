@@ -57,8 +57,8 @@ static void find_targets(struct status_ctx *ctx, const struct access_entry *entr
 		ret->why = out_text(ctx->out, "%s: not ready", names_text(ctx, &unready));
 	else
 		ret->why = out_text(ctx->out, "nothing %s %s runs in %s",
-				    strchr(entry->target, '=') ? "with" : "called", entry->target,
-				    entry->scopes);
+				    strchr(entry->ports.target, '=') ? "with" : "called",
+				    entry->ports.target, entry->scopes);
 }
 
 static Weft__Local__Publication *publication_of(struct status_ctx *ctx,
@@ -66,10 +66,10 @@ static Weft__Local__Publication *publication_of(struct status_ctx *ctx,
 {
 	Weft__Local__Publication *ret = OUT_NEW(ctx->out, publication);
 
-	for (size_t i = 0; i < entry->n_ports; i++)
+	for (size_t i = 0; i < entry->ports.n; i++)
 		ret->ports = out_text(ctx->out, "%s%s%s", ret->ports, i ? "," : "",
-				      entries_port_text(TEXT_BUF(ENTRY), entry->ports[i]));
-	ret->target = out_text(ctx->out, "%s", entry->target);
+				      entries_port_text(TEXT_BUF(ENTRY), entry->ports.ranges[i]));
+	ret->target = out_text(ctx->out, "%s", entry->ports.target);
 	ret->route = report_access_route(ctx, entry);
 	find_targets(ctx, entry, ret);
 	return ret;

@@ -51,6 +51,112 @@ static const struct pb_field token_fields[] = {
 };
 const struct pb_table token_table = { &weft__peer__token__descriptor, FIELDS(token_fields) };
 
+/* ---- access entries */
+
+static const struct pb_table bare_table = { &weft__peer__bare_entry__descriptor };
+
+#define CLIENT Weft__Peer__ClientEntry, struct access_entry
+static const struct pb_field client_fields[] = {
+	{ FIELD(CLIENT, name, client.name), PB_TEXT },
+	{ FIELD(CLIENT, key, client.key), PB_BYTES_OR_NONE },
+	{ FIELD(CLIENT, address, client.address), PB_NUMBER },
+	{ FIELD(CLIENT, has_exit, client.has_exit), PB_BOOL },
+};
+static const struct pb_table client_table = { &weft__peer__client_entry__descriptor,
+					      FIELDS(client_fields) };
+
+#define ROUTE Weft__Peer__RouteEntry, struct access_entry
+static const struct pb_field route_fields[] = {
+	{ FIELD(ROUTE, prefix, route.prefix.ip), PB_IP },
+	{ FIELD(ROUTE, prefix_len, route.prefix.len), PB_NUMBER, .max = 128 },
+};
+static const struct pb_table route_table = { &weft__peer__route_entry__descriptor,
+					     FIELDS(route_fields) };
+
+#define MULTICAST Weft__Peer__MulticastEntry, struct access_entry
+static const struct pb_field multicast_fields[] = {
+	{ FIELD(MULTICAST, vni, multicast.vni), PB_NUMBER },
+};
+static const struct pb_table multicast_table = { &weft__peer__multicast_entry__descriptor,
+						 FIELDS(multicast_fields) };
+
+#define RANGE_OF_PORTS Weft__Peer__PortRange, struct port_range
+static const struct pb_field port_range_fields[] = {
+	{ FIELD(RANGE_OF_PORTS, protocol, protocol), PB_NUMBER },
+	{ FIELD(RANGE_OF_PORTS, first, first), PB_NUMBER },
+	{ FIELD(RANGE_OF_PORTS, last, last), PB_NUMBER },
+	{ FIELD(RANGE_OF_PORTS, to, to), PB_NUMBER },
+};
+static const struct pb_table port_range_table = { &weft__peer__port_range__descriptor,
+						  FIELDS(port_range_fields) };
+
+#define PORTS Weft__Peer__PortsEntry, struct access_entry
+static const struct pb_field ports_fields[] = {
+	{ FIELD(PORTS, target, ports.target), PB_TEXT },
+	{ ARRAY(PORTS, ranges, ports.ranges, ports.n), PB_MESSAGE, .table = &port_range_table },
+};
+static const struct pb_table ports_table = { &weft__peer__ports_entry__descriptor,
+					     FIELDS(ports_fields) };
+
+/* The `oneof` case in which a kind of entry travels, and the field table of that case. */
+struct entry_form {
+	Weft__Peer__AccessEntry__KindCase kind_case;
+	const struct pb_table *table;
+};
+
+/* Returns no table for a number after the last kind. */
+static struct entry_form form_of(enum access_kind kind)
+{
+	switch (kind) {
+	case ACCESS_CLIENT:
+		return (struct entry_form){ WEFT__PEER__ACCESS_ENTRY__KIND_CLIENT, &client_table };
+	case ACCESS_ROUTE:
+		return (struct entry_form){ WEFT__PEER__ACCESS_ENTRY__KIND_ROUTE, &route_table };
+	case ACCESS_MULTICAST:
+		return (struct entry_form){ WEFT__PEER__ACCESS_ENTRY__KIND_MULTICAST,
+					    &multicast_table };
+	case ACCESS_HOST:
+		return (struct entry_form){ WEFT__PEER__ACCESS_ENTRY__KIND_HOST, &bare_table };
+	case ACCESS_EXIT:
+		return (struct entry_form){ WEFT__PEER__ACCESS_ENTRY__KIND_EXIT, &bare_table };
+	case ACCESS_PORTS:
+		return (struct entry_form){ WEFT__PEER__ACCESS_ENTRY__KIND_PORTS, &ports_table };
+	}
+	return (struct entry_form){ 0 };
+}
+
+/* The case decides both the kind and which member of our union is filled, so no sender can make the
+ * two disagree. All cases share one pointer in the generated struct, which we reach as `client`. */
+static bool decode_entry(struct pb_decoder *d, const void *pb, void *ours)
+{
+	const Weft__Peer__AccessEntry *from = pb;
+	struct access_entry *ret = ours;
+
+	for (ret->kind = 0; form_of(ret->kind).table; ret->kind++)
+		if (form_of(ret->kind).kind_case == from->kind_case)
+			return pb_read(d, form_of(ret->kind).table, from->client, ret);
+	return pb_refuse(d, "AccessEntry is of an unknown kind");
+}
+
+static void encode_entry(const void *ours, void *pb, struct arena *arena)
+{
+	const struct access_entry *from = ours;
+	struct entry_form form = form_of(from->kind);
+	Weft__Peer__AccessEntry *to = pb;
+
+	assert(form.table);
+	to->kind_case = form.kind_case;
+	to->client = pb_build(form.table, from, arena);
+}
+
+#define ENTRY Weft__Peer__AccessEntry, struct access_entry
+static const struct pb_field entry_fields[] = {
+	{ FIELD(ENTRY, scopes, scopes), PB_TEXT },
+	{ ARRAY(ENTRY, nodes, nodes, n_nodes), PB_UID },
+};
+static const struct pb_table entry_table = { &weft__peer__access_entry__descriptor,
+					     FIELDS(entry_fields), decode_entry, encode_entry };
+
 /* ---- commands to the leader, and its replies */
 
 #define ATTACH Weft__Peer__Attach, struct attach
@@ -127,34 +233,6 @@ static const struct pb_field revoke_fields[] = {
 };
 static const struct pb_table revoke_table = { &weft__peer__revoke__descriptor,
 					      FIELDS(revoke_fields) };
-
-#define RANGE_OF_PORTS Weft__Peer__PortRange, struct port_range
-static const struct pb_field port_range_fields[] = {
-	{ FIELD(RANGE_OF_PORTS, protocol, protocol), PB_NUMBER },
-	{ FIELD(RANGE_OF_PORTS, first, first), PB_NUMBER },
-	{ FIELD(RANGE_OF_PORTS, last, last), PB_NUMBER },
-	{ FIELD(RANGE_OF_PORTS, to, to), PB_NUMBER },
-};
-static const struct pb_table port_range_table = { &weft__peer__port_range__descriptor,
-						  FIELDS(port_range_fields) };
-
-#define ENTRY Weft__Peer__AccessEntry, struct access_entry
-static const struct pb_field entry_fields[] = {
-	{ FIELD(ENTRY, kind, kind), PB_NUMBER, .max = ACCESS_PORTS },
-	{ FIELD(ENTRY, scopes, scopes), PB_TEXT },
-	{ ARRAY(ENTRY, nodes, nodes, n_nodes), PB_UID },
-	{ FIELD(ENTRY, name, name), PB_TEXT },
-	{ FIELD(ENTRY, key, key), PB_BYTES_OR_NONE },
-	{ FIELD(ENTRY, address, address), PB_NUMBER },
-	{ FIELD(ENTRY, prefix, prefix.ip), PB_IP },
-	{ FIELD(ENTRY, prefix_len, prefix.len), PB_NUMBER, .max = 128 },
-	{ FIELD(ENTRY, vni, vni), PB_NUMBER },
-	{ FIELD(ENTRY, has_exit, has_exit), PB_BOOL },
-	{ FIELD(ENTRY, target, target), PB_TEXT },
-	{ ARRAY(ENTRY, ports, ports, n_ports), PB_MESSAGE, .table = &port_range_table },
-};
-static const struct pb_table entry_table = { &weft__peer__access_entry__descriptor,
-					     FIELDS(entry_fields) };
 
 #define ACCESS Weft__Peer__AccessChange, struct access_change
 static const struct pb_field access_fields[] = {

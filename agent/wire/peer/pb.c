@@ -39,8 +39,8 @@ static const struct protobuf_count counts[] = {
 	{ &weft__peer__config__descriptor, 42, PROMOTIONS_MAX },
 	{ &weft__peer__config__descriptor, 43, TOKENS_MAX },
 	{ &weft__peer__config__descriptor, 44, ACCESS_ENTRIES_MAX },
-	{ &weft__peer__access_entry__descriptor, 3, ACCESS_GATEWAYS_MAX },
-	{ &weft__peer__access_entry__descriptor, 12, PORT_RANGES_MAX },
+	{ &weft__peer__access_entry__descriptor, 2, ACCESS_GATEWAYS_MAX },
+	{ &weft__peer__ports_entry__descriptor, 2, PORT_RANGES_MAX },
 	{ &weft__peer__query_body__descriptor, 19, ACCESS_ENTRIES_MAX },
 	{ &weft__peer__admission__descriptor, 5, MANAGERS_MAX },
 	{ &weft__peer__rows__descriptor, 2, FEED_PEERS_MAX },
@@ -58,7 +58,7 @@ static const struct protobuf_count counts[] = {
 };
 
 const struct protobuf_limits peer_limits = {
-	.nesting = 5,
+	.nesting = 6,
 	.string_len = WIRE_STRING_MAX,
 	.unknown = 64,
 	.n_counts = ARRAY_SIZE(counts),
@@ -280,11 +280,10 @@ static bool decode_field(struct pb_decoder *d, const struct pb_field *field, con
 bool pb_read(struct pb_decoder *d, const struct pb_table *table, const void *pb, void *ret)
 {
 	assert(((const ProtobufCMessage *)pb)->descriptor == table->descriptor);
-	for (const struct pb_field *field = table->fields; field < table->fields + table->n_fields;
-	     field++) {
+	for (size_t i = 0; i < table->n_fields; i++) {
 		d->message = table->descriptor->short_name;
-		d->field = field->at.name;
-		if (!decode_field(d, field, pb, ret))
+		d->field = table->fields[i].at.name;
+		if (!decode_field(d, &table->fields[i], pb, ret))
 			return false;
 	}
 	return !table->decode || table->decode(d, pb, ret);
@@ -379,9 +378,8 @@ void *pb_build(const struct pb_table *table, const void *ours, struct arena *are
 	void *pb = protobuf_encode_alloc(arena, 1, table->descriptor->sizeof_message);
 
 	protobuf_c_message_init(table->descriptor, pb);
-	for (const struct pb_field *field = table->fields; field < table->fields + table->n_fields;
-	     field++)
-		encode_field(field, ours, pb, arena);
+	for (size_t i = 0; i < table->n_fields; i++)
+		encode_field(&table->fields[i], ours, pb, arena);
 	if (table->encode)
 		table->encode(ours, pb, arena);
 	return pb;

@@ -30,9 +30,7 @@ static void publish_web_of_shop(void)
 		"shop",
 		1,
 		{ uid_of(SELF) },
-		.target = "web",
-		.n_ports = 1,
-		.ports = { { PROTOCOL_TCP, 443, 443, 443 } },
+		.ports = { "web", 1, { { PROTOCOL_TCP, 443, 443, 443 } } },
 	};
 	must_apply(&harness.ledger, command);
 	receive_ledger_news();

@@ -22,8 +22,8 @@ static struct command add_client(uint8_t number)
 	struct access_entry *entry = &command.access.entry;
 
 	*entry = (struct access_entry){ ACCESS_CLIENT, "shop", 1, { uid_of(NODE) } };
-	snprintf(entry->name, sizeof(entry->name), "client%u", number);
-	entry->key.b[0] = number;
+	snprintf(entry->client.name, sizeof(entry->client.name), "client%u", number);
+	entry->client.key.b[0] = number;
 	return command;
 }
 
@@ -33,7 +33,7 @@ static struct command add_route(uint8_t len, unsigned gateway)
 
 	command.access.entry =
 		(struct access_entry){ ACCESS_ROUTE, "shop", 1, { uid_of(gateway) } };
-	command.access.entry.prefix = (struct ip_prefix){ ip_from4(0xc0a80000), len };
+	command.access.entry.route.prefix = (struct ip_prefix){ ip_from4(0xc0a80000), len };
 	return command;
 }
 
@@ -73,8 +73,8 @@ TEST(clients_share_no_address_and_no_block_with_pods)
 	for (unsigned i = 0; i < ACCESS_ENTRIES_MAX; i++)
 		must_apply(&ledger, add_client((uint8_t)i));
 	FOR_EACH_ENTRY (client, &ledger.config) {
-		CHECK(entries_client_at(&ledger.config, client->address) == client);
-		CHECK(!prefix_has(ledger_block_prefix(&ledger, of_pods), client->address));
+		CHECK(entries_client_at(&ledger.config, client->client.address) == client);
+		CHECK(!prefix_has(ledger_block_prefix(&ledger, of_pods), client->client.address));
 	}
 	CHECK(owned_by(&ledger, NODE) == n_before + 3);
 	CHECK(apply_command(&ledger, add_client(200), false).outcome == OUTCOME_DENIED);
@@ -88,8 +88,8 @@ TEST(a_name_and_a_key_belong_to_one_client)
 	struct command same_name = add_client(1), same_key = add_client(2);
 
 	must_apply(&ledger, add_client(1));
-	same_name.access.entry.key.b[0] = 2;
-	same_key.access.entry.key.b[0] = 1;
+	same_name.access.entry.client.key.b[0] = 2;
+	same_key.access.entry.client.key.b[0] = 1;
 	CHECK(apply_command(&ledger, same_name, false).outcome == OUTCOME_DENIED);
 	CHECK(apply_command(&ledger, same_key, false).outcome == OUTCOME_DENIED);
 	ledger_done(&ledger);
@@ -101,9 +101,9 @@ TEST(a_repeated_command_keeps_the_client)
 	uint32_t address;
 
 	must_apply(&ledger, add_client(1));
-	address = ledger.config.access[0].address;
+	address = ledger.config.access[0].client.address;
 	must_apply(&ledger, add_client(1));
-	CHECK(ledger.config.n_access == 1 && ledger.config.access[0].address == address);
+	CHECK(ledger.config.n_access == 1 && ledger.config.access[0].client.address == address);
 	check_ledger(&ledger);
 	ledger_done(&ledger);
 }
@@ -147,7 +147,7 @@ TEST(large_entries_fill_the_list_sooner)
 	struct command route = add_route(24, NODE);
 
 	memset(route.access.entry.scopes, 'a', 174); /* 256 bytes with the rest of the entry */
-	for (; ledger.config.n_access < 64; route.access.entry.prefix.ip.b[2]++)
+	for (; ledger.config.n_access < 64; route.access.entry.route.prefix.ip.b[2]++)
 		must_apply(&ledger, route);
 	CHECK(apply_command(&ledger, route, false).outcome == OUTCOME_DENIED);
 	ledger_done(&ledger);
@@ -158,7 +158,7 @@ TEST(no_route_leads_to_link_local_addresses)
 	struct ledger ledger = ledger_with_node();
 	struct command route = add_route(16, NODE);
 
-	route.access.entry.prefix.ip = (struct ip){ { 169, 254 }, 4 };
+	route.access.entry.route.prefix.ip = (struct ip){ { 169, 254 }, 4 };
 	CHECK(apply_command(&ledger, route, false).outcome == OUTCOME_DENIED);
 	ledger_done(&ledger);
 }
@@ -168,9 +168,9 @@ TEST(routes_and_the_pod_range_never_overlap)
 	struct ledger ledger = ledger_with_node();
 	struct command route = add_route(24, NODE), grow = command_of(1, 0, COMMAND_RANGE);
 
-	route.access.entry.prefix.ip = (struct ip){ { 10, 32, 7 }, 4 };
+	route.access.entry.route.prefix.ip = (struct ip){ { 10, 32, 7 }, 4 };
 	CHECK(apply_command(&ledger, route, false).outcome == OUTCOME_DENIED);
-	route.access.entry.prefix.ip = (struct ip){ { 10, 33, 7 }, 4 };
+	route.access.entry.route.prefix.ip = (struct ip){ { 10, 33, 7 }, 4 };
 	must_apply(&ledger, route);
 	grow.range = (struct prefix){ ledger.config.range.ip, 15 };
 	CHECK(apply_command(&ledger, grow, false).outcome == OUTCOME_DENIED);

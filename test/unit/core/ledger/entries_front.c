@@ -26,10 +26,10 @@ static struct command change_of(struct access_entry entry, const char *nodes)
 
 static struct command publish(const char *target, uint16_t first, uint16_t last, const char *nodes)
 {
-	struct access_entry entry = { ACCESS_PORTS, "shop", .n_ports = 1,
-				      .ports = { { PROTOCOL_TCP, first, last, first } } };
+	struct access_entry entry = { ACCESS_PORTS, "shop", .ports.n = 1,
+				      .ports.ranges = { { PROTOCOL_TCP, first, last, first } } };
 
-	strcpy(entry.target, target);
+	strcpy(entry.ports.target, target);
 	return change_of(entry, nodes);
 }
 
@@ -60,7 +60,7 @@ TEST(a_port_has_one_target)
 	struct ledger ledger = ledger_of_three();
 	struct command udp = publish("game", 85, 85, "");
 
-	udp.access.entry.ports->protocol = PROTOCOL_UDP;
+	udp.access.entry.ports.ranges->protocol = PROTOCOL_UDP;
 	must_apply(&ledger, publish("web", 80, 90, "1"));
 	must_apply(&ledger, publish("web", 443, 443, ""));
 	must_apply(&ledger, publish("web", 80, 90, ""));
@@ -69,11 +69,11 @@ TEST(a_port_has_one_target)
 	CHECK(is_denied(&ledger, publish("mail", 443, 443, "")));
 	CHECK(is_denied(&ledger, publish("mail", 26, 25, "")));
 	CHECK(is_denied(&ledger, removal(publish("", 80, 80, ""))));
-	CHECK_UINT(ledger.config.access->n_ports, 2);
+	CHECK_UINT(ledger.config.access->ports.n, 2);
 	must_apply(&ledger, removal(publish("", 80, 90, "")));
 	must_apply(&ledger, removal(publish("", 443, 443, "")));
 	REQUIRE(ledger.config.n_access == 1);
-	CHECK_STR(ledger.config.access->target, "game");
+	CHECK_STR(ledger.config.access->ports.target, "game");
 	ledger_done(&ledger);
 }
 

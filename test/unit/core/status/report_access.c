@@ -18,11 +18,13 @@ static void add_entry(struct access_entry entry)
 TEST(clients_and_routes_are_listed)
 {
 	struct access_entry route = { ACCESS_ROUTE, "shop", 1, { uid_of(GATEWAY) } };
-	struct access_entry client = { ACCESS_CLIENT, "shop", 1, { uid_of(1) }, .name = "laptop" };
+	struct access_entry client = {
+		ACCESS_CLIENT, "shop", 1, { uid_of(1) }, .client.name = "laptop"
+	};
 	struct harness *h = &cluster.harness;
 	const Weft__Local__Status *status;
 
-	route.prefix = (struct ip_prefix){ ip_from4(0xc0a80000), 16 };
+	route.route.prefix = (struct ip_prefix){ ip_from4(0xc0a80000), 16 };
 	cluster_init_ready(&cluster);
 	harness_attach(h, cluster.leader, GATEWAY, GATEWAY);
 	add_entry(route);

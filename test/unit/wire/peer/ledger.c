@@ -172,3 +172,37 @@ TEST(config_is_bounded)
 	CHECK(!back.config && back.n_peers == 0 && back.n_blocks == 0);
 	arena_done(&arena);
 }
+
+static bool decode_entry(const struct writer *entry, struct arena *arena, struct command *ret)
+{
+	static const uint8_t sender[16] = { 1 };
+	uint8_t inner[128], outer[256];
+	struct writer change = writer_to(inner, sizeof(inner));
+	struct writer command = writer_to(outer, sizeof(outer));
+
+	pb_message(&change, 1, entry);
+	pb_bytes(&command, 1, sender, sizeof(sender));
+	pb_message(&command, WEFT__PEER__COMMAND__OP_ACCESS, &change);
+	*ret = (struct command){ 0 };
+	return pb_decode(&command_table, writer_bytes(&command), arena, ret, NULL);
+}
+
+/* The kinds share a union, in which a client's name would otherwise be read as a route's prefix. */
+TEST(an_entry_has_the_fields_of_one_kind)
+{
+	uint8_t room[64];
+	struct writer entry = writer_to(room, sizeof(room));
+	struct command command;
+	SCOPED_ARENA(arena);
+
+	CHECK(!decode_entry(&entry, &arena, &command));
+	pb_string(&entry, 99, "a kind of a later release");
+	CHECK(!decode_entry(&entry, &arena, &command));
+	pb_string(&entry, WEFT__PEER__ACCESS_ENTRY__KIND_CLIENT, "\x0a\x06laptop");
+	REQUIRE(decode_entry(&entry, &arena, &command));
+	CHECK_STR(command.access.entry.client.name, "laptop");
+	pb_string(&entry, WEFT__PEER__ACCESS_ENTRY__KIND_ROUTE, "");
+	REQUIRE(decode_entry(&entry, &arena, &command));
+	CHECK_INT(command.access.entry.kind, ACCESS_ROUTE);
+	CHECK_UINT(command.access.entry.route.prefix.ip.b[0], 0);
+}

@@ -80,7 +80,7 @@ static void leave_old_cluster(struct enrolment *e)
 static bool is_inherited(const struct ledger_config *old, const struct access_entry *entry,
 			 bool may_be_stolen)
 {
-	if (may_be_stolen || entry->kind == ACCESS_CLIENT)
+	if (may_be_stolen || entries_needs_block(entry))
 		return false;
 	return entry->n_nodes != 1 || !access_has_node(entry, &old->leader);
 }

@@ -63,7 +63,7 @@ const struct uid *routes_gateway(const struct access_ctx *ctx, const struct acce
 	enum node_health best = NODE_HEALTH_DEAD;
 	const struct uid *chosen = NULL;
 
-	if (access_uses_front(route))
+	if (entries_uses_front(route))
 		return front_node(ctx);
 	if (access_has_node(route, from))
 		return from;

@@ -79,9 +79,7 @@ struct access_multicast {
 	uint16_t vni; /* the VXLAN id, chosen by the leader */
 };
 
-/* One entry. A client is identified by its name, a route by its prefix, a multicast entry by its
- * scope, an open host by its node, and published ports by their target and scope. There is at most
- * one exit. */
+/* One entry. core/ledger/entries_kinds.c has the rules for each kind. */
 struct access_entry {
 	enum access_kind kind;
 	char scopes[NAME_LEN_MAX + 1]; /* a comma-separated list of scopes */
@@ -118,11 +116,6 @@ static inline bool access_next_scope(const char **list, char ret[static NAME_LEN
 static inline bool access_is_of_namespaces(const struct access_entry *client)
 {
 	return strncmp(client->scopes, SCOPE_NAMESPACE, strlen(SCOPE_NAMESPACE)) == 0;
-}
-
-static inline bool access_uses_front(const struct access_entry *entry)
-{
-	return entry->kind == ACCESS_EXIT || entry->kind == ACCESS_PORTS;
 }
 
 /* The source address that a target sees if its visitor has none that it could use. The one of IPv6

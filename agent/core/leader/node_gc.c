@@ -43,7 +43,7 @@ static bool is_candidate(const struct leader_ctx *ctx, const struct peer_row *ro
 	 * ledger. If the node came back it could rejoin by itself, but each client would need a new
 	 * configuration file. */
 	FOR_EACH_ENTRY (entry, &ctx->view->config)
-		if (entry->kind == ACCESS_CLIENT && access_has_node(entry, &row->uid))
+		if (entries_needs_block(entry) && access_has_node(entry, &row->uid))
 			return false;
 	if (ctx->settings->etcd)
 		return !member || member->suspicion;

@@ -185,10 +185,10 @@ static bool awaits_stranded_node(const struct leader_ctx *ctx, uint64_t term)
 
 bool shared_store_defers(const struct leader_ctx *ctx, const struct command *command)
 {
-	bool adds_client = command->op == COMMAND_ACCESS && !command->access.removes &&
-			   command->access.entry.kind == ACCESS_CLIENT;
+	bool may_get_block = command->op == COMMAND_ACCESS && !command->access.removes &&
+			     entries_needs_block(&command->access.entry);
 
-	return (command->op == COMMAND_ACQUIRE || adds_client) &&
+	return (command->op == COMMAND_ACQUIRE || may_get_block) &&
 	       RULE(holds_come_first, !instant_reached(ctx->out->now, ctx->store.grants_at));
 }
 

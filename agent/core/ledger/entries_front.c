@@ -6,16 +6,13 @@
  */
 #include "core/ledger/private.h"
 
-#include <stdlib.h>
-
 #include "base/text.h"
-#include "base/xalloc.h"
 #include "core/api/mutants.h"
 
 const struct access_entry *entries_front(const struct ledger_config *config)
 {
 	FOR_EACH_ENTRY (entry, config)
-		if (access_uses_front(entry))
+		if (entries_uses_front(entry))
 			return entry;
 	return NULL;
 }
@@ -67,7 +64,7 @@ static void choose_nodes(const struct ledger *ledger, struct access_entry *new, 
 		memcpy(new->nodes, front->nodes, sizeof(new->nodes));
 	}
 	FOR_EACH_ENTRY (entry, &ledger->config)
-		if (access_uses_front(entry) && entry != same &&
+		if (entries_uses_front(entry) && entry != same &&
 		    RULE(front_is_shared, !continues_front(ledger, entry, new)))
 			return ledger_reply(
 				reply, OUTCOME_DENIED,
@@ -76,6 +73,20 @@ static void choose_nodes(const struct ledger *ledger, struct access_entry *new, 
 }
 
 /* ---- exits */
+
+/* There is at most one exit. */
+bool entries_exit_is_same(const struct access_entry *a, const struct access_entry *b)
+{
+	(void)a;
+	(void)b;
+	return true;
+}
+
+void entries_exit_title(char text[static TEXT_ENTRY_MAX], const struct access_entry *entry)
+{
+	(void)entry;
+	text_line(text, "exit");
+}
 
 static bool append_scope(char scopes[static NAME_LEN_MAX + 1], const char *scope)
 {
@@ -101,28 +112,59 @@ static bool append_scopes(struct access_entry *to, const struct access_entry *fr
 	return true;
 }
 
-static void merge_exit(const struct access_entry *old, struct access_entry *new,
-		       struct reply *reply)
+void entries_exit_prepare(const struct ledger *ledger, struct access_entry *new,
+			  struct reply *reply)
 {
+	const struct access_entry *old = entries_find(&ledger->config, new);
 	struct access_entry asked = *new;
 
+	choose_nodes(ledger, new, reply);
+	if (reply->outcome != OUTCOME_OK || !old)
+		return;
 	memcpy(new->scopes, old->scopes, sizeof(new->scopes));
 	if (RULE(exit_has_room, !append_scopes(new, &asked, old)))
 		ledger_reply(reply, OUTCOME_DENIED, "the exit has no room for more networks");
 }
 
+void entries_exit_check_removal(const struct ledger_config *config,
+				const struct access_entry *asked, struct reply *reply)
+{
+	const struct access_entry *old = entries_find(config, asked);
+
+	if (RULE(removed_exit_exists, !old || (*asked->scopes && !entries_share_scope(old, asked))))
+		ledger_reply(reply, OUTCOME_DENIED,
+			     "there is no such exit; see 'weftctl route list'");
+}
+
 /* A request without scopes removes them all. */
-static bool subtract_exit(struct access_entry *entry, const struct access_entry *asked)
+bool entries_exit_subtract(struct access_entry *entry, const struct access_entry *asked)
 {
 	struct access_entry old = *entry;
 
 	*entry->scopes = '\0';
 	if (*asked->scopes)
 		(void)append_scopes(entry, &old, asked);
-	return strcmp(entry->scopes, old.scopes) != 0;
+	return *entry->scopes != '\0';
 }
 
 /* ---- ports */
+
+bool entries_ports_is_same(const struct access_entry *a, const struct access_entry *b)
+{
+	return strcmp(a->ports.target, b->ports.target) == 0 && strcmp(a->scopes, b->scopes) == 0;
+}
+
+void entries_ports_title(char text[static TEXT_ENTRY_MAX], const struct access_entry *entry)
+{
+	text_line(text, "published port %s%s",
+		  entries_port_text(TEXT_BUF(ENTRY), *entry->ports.ranges),
+		  entry->ports.n > 1 ? " with others" : "");
+}
+
+size_t entries_ports_bytes(const struct access_entry *entry)
+{
+	return strlen(entry->ports.target) + 16 * entry->ports.n;
+}
 
 static bool is_valid(struct port_range ports)
 {
@@ -138,8 +180,7 @@ static bool is_same_range(struct port_range a, struct port_range b)
 	return a.protocol == b.protocol && a.first == b.first && a.last == b.last;
 }
 
-/* Removes the ranges that `asked` has too. Returns how many those were. */
-static size_t subtract_ports(struct access_entry *entry, const struct access_entry *asked)
+bool entries_ports_subtract(struct access_entry *entry, const struct access_entry *asked)
 {
 	size_t n_before = entry->ports.n;
 
@@ -152,7 +193,7 @@ static size_t subtract_ports(struct access_entry *entry, const struct access_ent
 		if (!goes)
 			entry->ports.ranges[entry->ports.n++] = entry->ports.ranges[i];
 	}
-	return n_before - entry->ports.n;
+	return entry->ports.n > 0;
 }
 
 static void check_is_free(const struct access_entry *holder, struct port_range ports,
@@ -167,12 +208,16 @@ static void check_is_free(const struct access_entry *holder, struct port_range p
 				holder->ports.target, holder->scopes);
 }
 
-/* The new ranges go last, where io/access expects them. `old` is NULL for a new target. */
-static void merge_ports(const struct ledger *ledger, const struct access_entry *old,
-			struct access_entry *new, struct reply *reply)
+/* The new ranges go last, where io/access expects them. */
+void entries_ports_prepare(const struct ledger *ledger, struct access_entry *new,
+			   struct reply *reply)
 {
+	const struct access_entry *old = entries_find(&ledger->config, new);
 	struct access_entry asked = *new;
 
+	choose_nodes(ledger, new, reply);
+	if (reply->outcome != OUTCOME_OK)
+		return;
 	if (RULE(ports_are_whole, asked.ports.n == 0 || !*asked.ports.target || !*asked.scopes ||
 					  strchr(asked.scopes, ',')))
 		return ledger_reply(reply, OUTCOME_DENIED,
@@ -180,7 +225,7 @@ static void merge_ports(const struct ledger *ledger, const struct access_entry *
 	new->ports.n = old ? old->ports.n : 0;
 	if (old)
 		memcpy(new->ports.ranges, old->ports.ranges, sizeof(new->ports.ranges));
-	(void)subtract_ports(new, &asked);
+	(void)entries_ports_subtract(new, &asked);
 	for (size_t i = 0; i < asked.ports.n && reply->outcome == OUTCOME_OK; i++) {
 		if (RULE(ports_are_valid, !is_valid(asked.ports.ranges[i])))
 			return ledger_reply(reply, OUTCOME_DENIED, "these ports are not valid");
@@ -196,53 +241,21 @@ static void merge_ports(const struct ledger *ledger, const struct access_entry *
 	}
 }
 
-/* ---- changing the list */
-
-void entries_front_prepare(const struct ledger *ledger, struct access_entry *new,
-			   struct reply *reply)
+void entries_ports_check_removal(const struct ledger_config *config,
+				 const struct access_entry *asked, struct reply *reply)
 {
-	const struct access_entry *old = entries_find(&ledger->config, new);
+	size_t n_found = 0;
 
-	choose_nodes(ledger, new, reply);
-	if (reply->outcome != OUTCOME_OK)
-		return;
-	if (new->kind == ACCESS_PORTS)
-		merge_ports(ledger, old, new, reply);
-	else if (old)
-		merge_exit(old, new, reply);
-}
+	FOR_EACH_ENTRY (entry, config) {
+		struct access_entry rest = *entry;
 
-bool entries_front_remove(struct ledger *ledger, const struct access_entry *asked,
-			  struct reply *reply)
-{
-	struct ledger_config config = ledger->config;
-	struct access_entry *list = xcalloc(config.n_access + 1, sizeof(*list));
-	size_t n_removed = 0;
-
-	config.access = list;
-	config.n_access = 0;
-	FOR_EACH_ENTRY (old, &ledger->config) {
-		struct access_entry entry = *old;
-
-		if (entry.kind == asked->kind)
-			n_removed += entry.kind == ACCESS_EXIT ? subtract_exit(&entry, asked)
-							       : subtract_ports(&entry, asked);
-		if (entry.kind != asked->kind ||
-		    (entry.kind == ACCESS_EXIT ? *entry.scopes != '\0' : entry.ports.n > 0))
-			list[config.n_access++] = entry;
+		if (entry->kind != ACCESS_PORTS)
+			continue;
+		(void)entries_ports_subtract(&rest, asked);
+		n_found += entry->ports.n - rest.ports.n;
 	}
-	if (RULE(front_removes_what_exists,
-		 n_removed < (asked->kind == ACCESS_PORTS ? asked->ports.n ?: 1 : 1))) {
-		ledger_reply(
-			reply, OUTCOME_DENIED, "%s",
-			asked->kind == ACCESS_EXIT
-				? "there is no such exit; see 'weftctl route list'"
-				: "not all of these ports are published; give them as 'weftctl "
-				  "publish list' shows them");
-	} else {
-		config.changed = ++ledger->version;
-		ledger_put_config(ledger, &config);
-	}
-	free(list);
-	return reply->outcome == OUTCOME_OK;
+	if (RULE(removed_ports_exist, n_found == 0 || n_found < asked->ports.n))
+		ledger_reply(reply, OUTCOME_DENIED,
+			     "not all of these ports are published; give them as 'weftctl publish "
+			     "list' shows them");
 }

@@ -26,7 +26,9 @@
  *   apply_attach.c  the command ATTACH, by which a node joins
  *   managers.c      which nodes may lead, and the signatures that prove it
  *   tokens.c        the tokens that admit new keys
- *   entries.c       WireGuard clients, routes through a node, and multicast
+ *   entries.c       the list of access entries, such as WireGuard clients and routes
+ *   entries_kinds.c one descriptor for each kind of entry
+ *   entries_front.c how exits and published ports grow and shrink
  *   allocator.c     which blocks the command ACQUIRE grants
  *   feed.c          makes the frames of the change feed
  *   receiver.c      verifies such frames, and applies them to a copy
@@ -204,7 +206,7 @@ bool tokens_predate_leave(const struct ledger *ledger, const struct token *token
 struct endorsement tokens_sign_ticket(const struct sign_key *token, const struct uid *uid);
 bool tokens_verify_ticket(const struct endorsement *ticket, const struct uid *uid);
 
-/* ---- entries.c: WireGuard clients, routes through a node, and multicast */
+/* ---- entries.c: the list of access entries */
 
 #define FOR_EACH_ENTRY(entry, config)                             \
 	for (const struct access_entry *entry = (config)->access; \
@@ -212,8 +214,8 @@ bool tokens_verify_ticket(const struct endorsement *ticket, const struct uid *ui
 
 enum { TEXT_ENTRY_MAX = TEXT_LEN_MAX + 1 };
 
-/* These three lookups return NULL if nothing matches. entries_find() matches a client by its name,
- * a route by its prefix, and a multicast entry by its scope. */
+/* These three lookups return NULL if nothing matches. entries_find() returns the entry that
+ * `like` would replace. */
 const struct access_entry *entries_find(const struct ledger_config *config,
 					const struct access_entry *like);
 const struct access_entry *entries_client_at(const struct ledger_config *config, uint32_t address);
@@ -223,6 +225,48 @@ bool entries_share_scope(const struct access_entry *a, const struct access_entry
 /* Describes the entry for use in messages, for example "client laptop", "route to 192.168.1.0/24"
  * or "multicast for shop". */
 const char *entries_title(char text[static TEXT_ENTRY_MAX], const struct access_entry *entry);
+
+/* ---- entries_kinds.c: what differs from one kind of entry to another */
+
+/* How an entry is related to the nodes that it lists. */
+enum entry_nodes {
+	ENTRY_HAS_NO_NODES,
+	ENTRY_IS_ON_NODE,   /* it belongs to one node, and is removed with that node */
+	ENTRY_HAS_GATEWAYS, /* it outlives its nodes */
+	ENTRY_USES_FRONT,   /* likewise, and all such entries list the same nodes */
+};
+
+/* The functions get only entries of their own kind. One that takes a reply refuses the command by
+ * putting the reason there. If you add a field, give EVERY_FIELD() another parameter. */
+struct entry_kind {
+	enum entry_nodes nodes;
+	/* Returns the block that holds the entry's address, which the leader grants to its node.
+	 * NULL for a kind that has no address. */
+	uint32_t (*block)(const struct ledger *ledger, const struct access_entry *entry);
+	/* Whether the one would replace the other. */
+	bool (*is_same)(const struct access_entry *a, const struct access_entry *b);
+	void (*title)(char text[static TEXT_ENTRY_MAX], const struct access_entry *entry);
+	/* Returns the encoded size of those fields in the union whose length varies. */
+	size_t (*more_bytes)(const struct access_entry *entry);
+	/* Checks a requested entry, and fills in what the leader decides, such as an address. */
+	void (*prepare)(const struct ledger *ledger, struct access_entry *new, struct reply *reply);
+	void (*check_removal)(const struct ledger_config *config, const struct access_entry *asked,
+			      struct reply *reply);
+	/* Takes from `entry` what a removal asks for. Returns false if nothing is left of it. */
+	bool (*subtract)(struct access_entry *entry, const struct access_entry *asked);
+};
+
+const struct entry_kind *entries_kind(const struct access_entry *entry);
+
+static inline bool entries_uses_front(const struct access_entry *entry)
+{
+	return entries_kind(entry)->nodes == ENTRY_USES_FRONT;
+}
+
+static inline bool entries_needs_block(const struct access_entry *entry)
+{
+	return entries_kind(entry)->block != NULL;
+}
 
 /* ---- entries_front.c: exits and published ports */
 

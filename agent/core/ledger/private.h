@@ -48,20 +48,31 @@ enum { NODE_BLOCKS_MAX = OWN_BLOCKS_MAX + OWN_BLOCKS_USUAL };
  * of the same Node. */
 uint32_t ledger_node_block_limit(const struct ledger *ledger, const struct uid *uid);
 
-/* ---- entries.c: WireGuard clients, routes through a node, and multicast */
+/* ---- entries.c: the list of access entries */
 
-/* Returns an upper bound for the encoded size of the clients, routes and multicast entries. */
+/* Returns an upper bound for the encoded size of the entries. */
 size_t entries_bytes(const struct ledger_config *config);
 bool entries_apply(struct ledger *ledger, const struct access_change *change, struct reply *reply);
 void entries_remove_node(struct ledger *ledger, const struct uid *uid);
 
-/* ---- entries_front.c: exits and published ports */
+/* ---- entries_front.c: the functions of struct entry_kind for exits and published ports */
 
-/* Turns a request into the entry that replaces the old one, or says why not in `reply`. */
-void entries_front_prepare(const struct ledger *ledger, struct access_entry *new,
-			   struct reply *reply);
-bool entries_front_remove(struct ledger *ledger, const struct access_entry *asked,
+bool entries_exit_is_same(const struct access_entry *a, const struct access_entry *b);
+void entries_exit_title(char text[static TEXT_ENTRY_MAX], const struct access_entry *entry);
+void entries_exit_prepare(const struct ledger *ledger, struct access_entry *new,
 			  struct reply *reply);
+void entries_exit_check_removal(const struct ledger_config *config,
+				const struct access_entry *asked, struct reply *reply);
+bool entries_exit_subtract(struct access_entry *entry, const struct access_entry *asked);
+
+bool entries_ports_is_same(const struct access_entry *a, const struct access_entry *b);
+void entries_ports_title(char text[static TEXT_ENTRY_MAX], const struct access_entry *entry);
+size_t entries_ports_bytes(const struct access_entry *entry);
+void entries_ports_prepare(const struct ledger *ledger, struct access_entry *new,
+			   struct reply *reply);
+void entries_ports_check_removal(const struct ledger_config *config,
+				 const struct access_entry *asked, struct reply *reply);
+bool entries_ports_subtract(struct access_entry *entry, const struct access_entry *asked);
 
 /*
  * ---- managers.c and tokens.c: changing the lists of managers and join tokens

@@ -30,7 +30,7 @@ Weft__Local__Route *report_access_route(struct status_ctx *ctx, const struct acc
 	const struct uid *through = routes_gateway(ctx->access, entry, &ctx->settings->uid);
 	Weft__Local__Route *route = OUT_NEW(ctx->out, route);
 
-	route->prefix = access_uses_front(entry)
+	route->prefix = entries_uses_front(entry)
 				? "default"
 				: out_text(ctx->out, "%s/%u",
 					   report_text_ip(ctx, entry->route.prefix.ip),
@@ -88,14 +88,23 @@ static void list_entries(struct status_ctx *ctx, Weft__Local__Status *report)
 	report->open_hosts = out_list(ctx->out, config->n_access);
 	report->multicast = out_list(ctx->out, config->n_access);
 	FOR_EACH_ENTRY (entry, config)
-		if (entry->kind == ACCESS_CLIENT)
+		switch (entry->kind) {
+		case ACCESS_CLIENT:
 			report->clients[report->n_clients++] = client_of(ctx, entry);
-		else if (entry->kind == ACCESS_ROUTE || entry->kind == ACCESS_EXIT)
+			break;
+		case ACCESS_ROUTE:
+		case ACCESS_EXIT:
 			report->routes[report->n_routes++] = report_access_route(ctx, entry);
-		else if (entry->kind == ACCESS_HOST)
+			break;
+		case ACCESS_HOST:
 			report->open_hosts[report->n_open_hosts++] = host_of(ctx, entry);
-		else if (entry->kind == ACCESS_MULTICAST)
+			break;
+		case ACCESS_MULTICAST:
 			report->multicast[report->n_multicast++] = multicast_of(ctx, entry);
+			break;
+		case ACCESS_PORTS: /* report_ports() lists them */
+			break;
+		}
 }
 
 static void list_node_routes(struct status_ctx *ctx, Weft__Local__Status *report)

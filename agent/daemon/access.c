@@ -31,11 +31,11 @@ static void run_pass(void *arg)
 	access_io_pass(access->io, want, ruleset_table_flags(dataplane_ruleset(agent->kernel)),
 		       &report);
 	if (agent_querier_follow(agent, &err) < 0)
-		text_line(report.error[ACCESS_MULTICAST], "%s", ERR_TEXT(&err));
-	for (enum access_kind kind = 0; kind <= ACCESS_MULTICAST; kind++)
-		if (*report.error[kind] &&
-		    strcmp(report.error[kind], access->report.error[kind]) != 0)
-			log_line(agent->log, LOG_WARN, "%s -> retrying", report.error[kind]);
+		text_line(report.error[ACCESS_PART_MULTICAST], "%s", ERR_TEXT(&err));
+	for (enum access_part part = 0; part < ACCESS_PARTS; part++)
+		if (*report.error[part] &&
+		    strcmp(report.error[part], access->report.error[part]) != 0)
+			log_line(agent->log, LOG_WARN, "%s -> retrying", report.error[part]);
 	access->report_is_new |= memcmp(&report, &access->report, sizeof(report)) != 0;
 	access->report = report;
 	if (access_io_is_active(access->io))

@@ -248,7 +248,7 @@ void clients_describe(struct access_ctx *ctx, struct query_facts *ret)
 
 	if (!report)
 		return;
-	ret->fault = out_text(ctx->out, "%.*s", QUERY_TEXT_MAX, report->error[ACCESS_CLIENT]);
+	ret->fault = out_text(ctx->out, "%.*s", QUERY_TEXT_MAX, report->error[ACCESS_PART_CLIENTS]);
 	ret->n_clients = report->n_handshakes;
 	if (ret->n_clients == 0)
 		return;

@@ -240,5 +240,6 @@ void ports_describe(struct access_ctx *ctx, struct query_facts *ret)
 	if (!report)
 		return;
 	ret->ports = report->ports;
-	ret->detail = out_text(ctx->out, "%.*s", QUERY_TEXT_MAX, report->error[ACCESS_ROUTE]);
+	ret->detail =
+		out_text(ctx->out, "%.*s", QUERY_TEXT_MAX, report->error[ACCESS_PART_ROUTING]);
 }

@@ -299,10 +299,16 @@ struct ports_report {
 	uint16_t taken_port;
 };
 
+/* The parts of the kernel's state that io/access writes, each of which can fail on its own. */
+enum access_part {
+	ACCESS_PART_CLIENTS,
+	ACCESS_PART_ROUTING, /* routes to LANs, hosts and Nodes; exits and published ports */
+	ACCESS_PART_MULTICAST,
+	ACCESS_PARTS
+};
+
 struct access_report {
-	/* The error message for each feature, indexed by enum access_kind; empty if the feature
-	 * works. An open host, a Node, an exit and published ports count as routes. */
-	char error[ACCESS_MULTICAST + 1][TEXT_LEN_MAX + 1];
+	char error[ACCESS_PARTS][TEXT_LEN_MAX + 1]; /* empty if that part works */
 	size_t n_handshakes; /* there is one entry for each client of this node */
 	struct client_handshake handshakes[ACCESS_ENTRIES_MAX];
 	/* The addresses of want_nodes that lie in one of this host's own networks. */

@@ -174,11 +174,11 @@ void report_access(struct status_ctx *ctx, Weft__Local__Status *report)
 	report_ports(ctx, report);
 	if (report->n_publications > 0 && !front_exit(ctx->access))
 		add_dead_gateways(ctx, report, report->publications[0]->route);
-	for (enum access_kind kind = 0; kernel && kind <= ACCESS_MULTICAST; kind++)
-		if (*kernel->error[kind])
+	for (enum access_part part = 0; kernel && part < ACCESS_PARTS; part++)
+		if (*kernel->error[part])
 			report_add(ctx, report,
 				   (struct fault_draft){ FAULT_ACCESS, .node = ctx->settings->name,
-							 .why = kernel->error[kind] });
+							 .why = kernel->error[part] });
 }
 
 void report_access_metrics(struct status_ctx *ctx, struct scrape *scrape)

@@ -42,8 +42,8 @@ void access_io_free(struct access_io *io)
 
 bool access_io_is_active(const struct access_io *io)
 {
-	return io->is_active[ACCESS_CLIENT] || io->is_active[ACCESS_ROUTE] ||
-	       io->is_active[ACCESS_MULTICAST];
+	return io->is_active[ACCESS_PART_CLIENTS] || io->is_active[ACCESS_PART_ROUTING] ||
+	       io->is_active[ACCESS_PART_MULTICAST];
 }
 
 static bool read_links(struct access_pass *pass)
@@ -63,22 +63,22 @@ void access_io_pass(struct access_io *io, const struct want_access *want, uint32
 
 	memset(ret, 0, sizeof(*ret));
 	io->table_flags = table_flags;
-	for (enum access_kind kind = 0; kind <= ACCESS_MULTICAST; kind++) {
-		if (n_wanted[kind] == 0 && !io->is_active[kind])
+	for (enum access_part part = 0; part < ACCESS_PARTS; part++) {
+		if (n_wanted[part] == 0 && !io->is_active[part])
 			continue;
 		pass.err = (struct err){ 0 };
-		if (kind == ACCESS_ROUTE) {
+		if (part == ACCESS_PART_ROUTING) {
 			ports_pass(&pass, &ret->ports);
 			gateway_pass(&pass);
 			nodes_pass(&pass, ret);
-		} else if (kind == ACCESS_CLIENT && read_links(&pass)) {
+		} else if (part == ACCESS_PART_CLIENTS && read_links(&pass)) {
 			hub_pass(&pass, ret);
-		} else if (kind == ACCESS_MULTICAST && read_links(&pass)) {
+		} else if (part == ACCESS_PART_MULTICAST && read_links(&pass)) {
 			copier_pass(&pass);
 		}
-		io->is_active[kind] = n_wanted[kind] > 0 || pass.err.code;
+		io->is_active[part] = n_wanted[part] > 0 || pass.err.code;
 		if (pass.err.code)
-			snprintf(ret->error[kind], sizeof(ret->error[kind]), "%.*s", TEXT_LEN_MAX,
+			snprintf(ret->error[part], sizeof(ret->error[part]), "%.*s", TEXT_LEN_MAX,
 				 ERR_TEXT(&pass.err));
 	}
 	free(pass.links.items);
@@ -101,9 +101,9 @@ int access_io_reset(struct netlink *route, struct netlink *filter, struct err *e
 
 	access_io_pass(io, &(struct want_access){ 0 }, 0, &report);
 	access_io_free(io);
-	for (enum access_kind kind = 0; kind <= ACCESS_MULTICAST; kind++)
-		if (*report.error[kind])
-			return err_refuse(err, EIO, "%s", report.error[kind]);
+	for (enum access_part part = 0; part < ACCESS_PARTS; part++)
+		if (*report.error[part])
+			return err_refuse(err, EIO, "%s", report.error[part]);
 	return 0;
 }
 

@@ -37,7 +37,7 @@ struct access_io {
 	struct netlink *route, *filter;
 	struct wg_socket wg;
 	uint32_t table_flags;
-	bool is_active[ACCESS_MULTICAST + 1]; /* the feature may have objects in the kernel */
+	bool is_active[ACCESS_PARTS]; /* the part may have objects in the kernel */
 	struct access_table hub_wiring, hub_rules, gateway_rules, nodes_rules, ports_rules,
 		copier_wiring, copier_rules;
 	uint64_t reviewed_ports; /* a digest of the ports and targets that conntrack agrees with */

@@ -31,7 +31,7 @@ static void on_complete_record(const struct core *core, struct member_body *body
 	body->wg = wg_own_part(&core->route.wg);
 	body->n_faults = core->route.faults.n_announced;
 	body->faults = core->route.faults.announced;
-	body->relays = relay_own_entries(&core->route);
+	relay_complete_record(&core->route, body);
 	nodes_complete_record(&core->access, body);
 }
 

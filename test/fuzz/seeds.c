@@ -118,6 +118,9 @@ static void member_with_keys(struct arena *arena)
 	struct bytes packed;
 
 	update.body.wg = (struct member_wg){ ENCRYPT_ALL, .key.port = 6786 };
+	update.body.n_relays = update.body.n_unreached = 1;
+	update.body.relays = &(struct relay_entry){ 1, 2, RELAY_REASON_LOSS };
+	update.body.unreached = &(struct unreached){ 0x0a200001, NODE_IN_ROUTE };
 	update.raw = member_codec.encode(&update.body, arena);
 	packed = peer_encode(&message, arena);
 	while (all_types[body[0]] != MESSAGE_DELTA)

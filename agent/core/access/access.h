@@ -19,21 +19,14 @@
  */
 #include "core/policy/policy.h"
 
-/* Why a Node's own address gets no route. Nodes exchange the numbers. */
-enum node_obstacle {
-	NODE_IS_TWIN,    /* another node has the same address */
-	NODE_IN_ROUTE,   /* the address belongs to a route through other gateways */
-	NODE_IN_OWN_LAN, /* it lies in a network that the sender reaches without Weft */
-};
-
 struct node_routes {
 	struct want_gateway *routes; /* a heap array, which `want` borrows */
 	struct want_nodes want;
 	struct instant review_at;
 	/* Our part of the member record, as last announced. */
 	struct ip own_ip;
-	size_t unreached_len;
-	uint8_t unreached[UNREACHED_MAX * UNREACHED_LEN];
+	size_t n_unreached;
+	struct unreached unreached[UNREACHED_MAX];
 };
 
 /* The states of a gateway, a front node or a target's node, ordered from worst to best. */

@@ -109,8 +109,8 @@ struct review {
 	uint32_t *addresses; /* of all members, in the order of their slots; NULL until needed */
 	size_t n, cap;
 	struct want_gateway *routes;
-	size_t unreached_len;
-	uint8_t unreached[UNREACHED_MAX * UNREACHED_LEN];
+	size_t n_unreached;
+	struct unreached unreached[UNREACHED_MAX];
 };
 
 static bool has_twin(const struct access_ctx *ctx, struct review *review, uint32_t address)
@@ -130,11 +130,9 @@ static bool has_twin(const struct access_ctx *ctx, struct review *review, uint32
 
 static void add_unreached(struct review *review, uint32_t overlay_ip, enum node_obstacle obstacle)
 {
-	if (review->unreached_len == sizeof(review->unreached))
-		return;
-	memcpy(review->unreached + review->unreached_len, ip_from4(overlay_ip).b, 4);
-	review->unreached[review->unreached_len + 4] = (uint8_t)obstacle;
-	review->unreached_len += UNREACHED_LEN;
+	if (review->n_unreached < UNREACHED_MAX)
+		review->unreached[review->n_unreached++] =
+			(struct unreached){ overlay_ip, obstacle };
 }
 
 /* Only io/access can tell that the host has a route of its own to an address. Such an address stays
@@ -195,7 +193,7 @@ static void announce(struct access_ctx *ctx, const struct review *review)
 	    memcmp(review->unreached, nodes->unreached, sizeof(nodes->unreached)) == 0)
 		return;
 	nodes->own_ip = own;
-	nodes->unreached_len = review->unreached_len;
+	nodes->n_unreached = review->n_unreached;
 	memcpy(nodes->unreached, review->unreached, sizeof(nodes->unreached));
 	gossip_self_changed(ctx->route->member);
 }
@@ -206,7 +204,8 @@ void nodes_complete_record(const struct access_ctx *ctx, struct member_body *bod
 {
 	if (ctx->settings->k8s)
 		body->node_ip = find_own_ip(ctx);
-	body->unreached = (struct bytes){ ctx->nodes.unreached, ctx->nodes.unreached_len };
+	body->n_unreached = ctx->nodes.n_unreached;
+	body->unreached = ctx->nodes.unreached;
 }
 
 bool nodes_run(struct access_ctx *ctx)
@@ -250,15 +249,14 @@ size_t nodes_list_unreached(struct access_ctx *ctx, struct unreached_node *ret, 
 		SCOPED_ARENA(arena);
 
 		gossip_whole_body(ctx->route->member, from, &arena, &body);
-		for (size_t at = 0; at + UNREACHED_LEN <= body.unreached.len; at += UNREACHED_LEN) {
-			const uint8_t *entry = (const uint8_t *)body.unreached.data + at;
-			struct ip overlay = { { entry[0], entry[1], entry[2], entry[3] }, 4 };
-			const struct uid *owner = flow_owner_of(ctx->policy, ip_to4(&overlay));
+		for (size_t k = 0; k < body.n_unreached; k++) {
+			struct unreached one = body.unreached[k];
+			const struct uid *owner = flow_owner_of(ctx->policy, one.overlay_ip);
 			const struct member *to = owner ? members_by_uid(members, owner) : NULL;
 
-			if (to && entry[4] <= NODE_IN_OWN_LAN && n++ < max)
+			if (to && n++ < max)
 				ret[n - 1] = (struct unreached_node){ from, to, address_of(ctx, to),
-								      entry[4] };
+								      one.obstacle };
 		}
 	}
 	return n;

@@ -206,8 +206,19 @@ struct facts {
 	char kernel_version[65]; /* as printed by `uname -r` */
 };
 
-/* The number and size of the entries in member_body.unreached. */
-enum { UNREACHED_MAX = 8, UNREACHED_LEN = 5 };
+/* Why a Kubernetes Node's own address gets no route. The values are part of the wire protocol. */
+enum node_obstacle {
+	NODE_IS_TWIN,    /* another node has the same address */
+	NODE_IN_ROUTE,   /* the address belongs to a route through other gateways */
+	NODE_IN_OWN_LAN, /* it lies in a network that the sender reaches without Weft */
+};
+
+enum { UNREACHED_MAX = 8 }; /* the most such Nodes that one member record lists */
+
+struct unreached {
+	uint32_t overlay_ip; /* identifies the Node */
+	enum node_obstacle obstacle;
+};
 
 /* The content of a member record: what a node announces about itself. Its name and signing key are
  * in its ledger row instead, and its tunnel MAC address comes from uid_mac(). */
@@ -241,18 +252,15 @@ struct member_body {
 	bool reads_etcd; /* this agent has read from etcd successfully since it started */
 	bool uses_relays, is_relay, behind_nat;
 	struct endpoint outer; /* its WireGuard endpoint as seen from outside its NAT, if known */
-	/* The relays that the node uses, to be parsed with relay_entry_read(). The bytes are
-	 * borrowed. */
-	struct bytes relays;
 	/* A Kubernetes Node's own address, if that is private and differs from `vtep_ip`. */
 	struct ip node_ip;
-	struct bytes unreached; /* the Nodes that it does not reach at their addresses; borrowed */
 	struct member_wg wg;
 	struct facts facts;
-	size_t n_faults;
-	/* The faults that the node has measured. After decoding, this points into the decoder's
-	 * arena. */
-	const struct path_fault *faults;
+	/* After decoding, the three lists point into the decoder's arena. */
+	size_t n_faults, n_relays, n_unreached;
+	const struct path_fault *faults;   /* the faults that the node has measured */
+	const struct relay_entry *relays;  /* the relays that it uses */
+	const struct unreached *unreached; /* the Nodes that it does not reach at their addresses */
 };
 
 /* The encoder and decoder for member records, which wire/ supplies. The core needs them because it

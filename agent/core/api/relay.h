@@ -10,7 +10,7 @@
 #include "base/bytes.h"
 #include "core/api/types.h"
 
-enum { RELAYED_PEERS_MAX = 128, RELAY_ENTRY_LEN = 5 };
+enum { RELAYED_PEERS_MAX = 128 };
 
 /* Why two nodes cannot use their direct link. The values are part of the wire protocol. */
 enum relay_reason {
@@ -31,24 +31,6 @@ struct relay_entry {
 	uint16_t peer, relay;
 	enum relay_reason reason;
 };
-
-static inline void relay_entry_write(struct writer *w, struct relay_entry entry)
-{
-	writer_be16(w, entry.peer);
-	writer_be16(w, entry.relay);
-	writer_u8(w, (uint8_t)entry.reason);
-}
-
-static inline bool relay_entry_read(struct reader *r, struct relay_entry *ret)
-{
-	uint8_t reason;
-
-	ret->peer = reader_be16(r) % BLOCKS_MAX;
-	ret->relay = reader_be16(r) % BLOCKS_MAX;
-	reason = reader_u8(r);
-	ret->reason = reason < RELAY_REASONS ? (enum relay_reason)reason : RELAY_REASON_CUT;
-	return !r->broken;
-}
 
 /* A relay has one UDP port on its overlay address for each destination node, as in TURN (RFC 8656).
  * Returns the port to which WireGuard sends in order to reach the node that `block` identifies. */

@@ -27,9 +27,10 @@ void gossip_body(const struct member_ctx *ctx, const struct member *member, stru
 	SCOPED_ARENA(arena);
 
 	gossip_whole_body(ctx, member, &arena, ret);
-	ret->n_faults = 0;
+	ret->n_faults = ret->n_relays = ret->n_unreached = 0;
 	ret->faults = NULL;
-	ret->relays = ret->unreached = (struct bytes){ 0 };
+	ret->relays = NULL;
+	ret->unreached = NULL;
 }
 
 uint64_t gossip_epoch(const struct member_ctx *ctx, const struct member *member)

@@ -747,8 +747,8 @@ void gossip_spread(struct member_ctx *ctx, uint32_t slot, const struct conn *exc
 
 void gossip_whole_body(const struct member_ctx *ctx, const struct member *member,
 		       struct arena *arena, struct member_body *ret);
-/* Decodes the member's record into *ret. Unlike gossip_whole_body(), it omits the faults that the
- * member reports, and so needs no arena to allocate them from. */
+/* Decodes the member's record into *ret. Unlike gossip_whole_body(), it omits the lists, such as
+ * that of faults, and so needs no arena to allocate them from. */
 void gossip_body(const struct member_ctx *ctx, const struct member *member,
 		 struct member_body *ret);
 void gossip_own_body(const struct member_ctx *ctx, struct member_body *ret);

@@ -199,7 +199,7 @@ uint32_t members_put(struct members *members, const struct member_update *update
 		.vtep_at = vtep_at & 31U,
 		.vtep_len = vtep.len & 31U,
 		.ipv6 = update->body.ipv6,
-		.has_relays = update->body.relays.len > 0,
+		.has_relays = update->body.n_relays > 0,
 		.uses_relays = update->body.uses_relays,
 		.is_relay = update->body.is_relay,
 		.behind_nat = update->body.behind_nat,

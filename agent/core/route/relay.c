@@ -380,22 +380,20 @@ void relay_advance(struct route_ctx *ctx, struct peer *peer, const struct path_e
 
 /* ---- the list of relayed peers that each node publishes in its member record */
 
-struct bytes relay_own_entries(const struct route_ctx *ctx)
+void relay_complete_record(const struct route_ctx *ctx, struct member_body *body)
 {
-	size_t size = RELAYED_PEERS_MAX * RELAY_ENTRY_LEN;
-	struct writer w = writer_to(out_alloc(ctx->out, size), size);
+	struct relay_entry *entries = out_alloc(ctx->out, RELAYED_PEERS_MAX * sizeof(*entries));
 
-	for (size_t i = 0; i < ctx->peers.n && w.len < size; i++) {
+	body->relays = entries;
+	for (size_t i = 0; i < ctx->peers.n && body->n_relays < RELAYED_PEERS_MAX; i++) {
 		const struct peer *peer = ctx->peers.items[i];
 
 		if (peer_is_relayed(peer))
-			relay_entry_write(&w,
-					  (struct relay_entry){
-						  peer->block,
-						  paths_name(ctx, &peer->paths[peer->chosen]).relay,
-						  peer->reason });
+			entries[body->n_relays++] = (struct relay_entry){
+				peer->block, paths_name(ctx, &peer->paths[peer->chosen]).relay,
+				peer->reason
+			};
 	}
-	return writer_bytes(&w);
 }
 
 bool relay_find_entry(const struct route_ctx *ctx, const struct uid *origin, const struct uid *peer,
@@ -407,10 +405,12 @@ bool relay_find_entry(const struct route_ctx *ctx, const struct uid *origin, con
 
 	if (member && member->has_relays)
 		gossip_whole_body(ctx->member, member, &arena, &body);
-	for (struct reader r = reader_of(body.relays); relay_entry_read(&r, ret);)
+	for (size_t i = 0; i < body.n_relays; i++) {
+		*ret = body.relays[i];
 		if (!peer ||
 		    node_owns_address(ctx->node, peer, path_ends_address_of(ctx, ret->peer)))
 			return path_ends_member_of(ctx, ret->relay) != NULL;
+	}
 	return false;
 }
 

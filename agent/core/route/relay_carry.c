@@ -49,7 +49,6 @@ void relay_carry_follow_record(struct route_ctx *ctx, const struct uid *uid,
 {
 	struct relays *relays = &ctx->relays;
 	struct instant until = route_in_ms(ctx, RELAY_CARRY_MS);
-	struct relay_entry entry;
 
 	for (size_t i = 0; i < relays->n_carried; i++) {
 		const struct member *asker = path_ends_member_of(ctx, relays->carried[i].asker);
@@ -62,11 +61,11 @@ void relay_carry_follow_record(struct route_ctx *ctx, const struct uid *uid,
 	if (!body || !ctx->settings->is_relay ||
 	    !node_owns_address(ctx->node, uid, body->overlay_ip))
 		return;
-	for (struct reader r = reader_of(body->relays); relay_entry_read(&r, &entry);)
-		if (is_own_block(ctx, entry.relay))
+	for (size_t i = 0; i < body->n_relays; i++)
+		if (is_own_block(ctx, body->relays[i].relay))
 			carry_pair(ctx,
 				   (struct carried_pair){ path_ends_block_of(ctx, body->overlay_ip),
-							  entry.peer, instant_never() });
+							  body->relays[i].peer, instant_never() });
 }
 
 /* ---- forwarding the datagrams that set up relaying */

@@ -564,9 +564,8 @@ const char *relay_name_to(const struct route_ctx *ctx, const struct uid *uid);
  * matches any peer. Returns false if there is no such relay. */
 bool relay_find_entry(const struct route_ctx *ctx, const struct uid *origin, const struct uid *peer,
 		      struct relay_entry *ret);
-/* Encodes the list of our relayed peers for our member record. The result is valid until the end of
- * the step. */
-struct bytes relay_own_entries(const struct route_ctx *ctx);
+/* Lists our relayed peers in our member record. The list is valid until the end of the step. */
+void relay_complete_record(const struct route_ctx *ctx, struct member_body *body);
 /* Call this for each message received from a peer. A message on a direct connection shows that the
  * two hosts can reach each other, which helps to explain why a pair is relayed. */
 void relay_heard(struct route_ctx *ctx, const struct conn *conn);

@@ -66,14 +66,12 @@ void report_relays(struct status_ctx *ctx, Weft__Local__Status *report)
 	for (size_t i = 0; i < ctx->member->members.n && n < RELAYS_SHOWN; i++) {
 		const struct member *member =
 			ctx->member->members.slots[ctx->member->members.ring[i]];
-		struct relay_entry entry;
 		struct member_body body;
 
 		if (!member->has_relays || member->behind_nat || member->suspicion)
 			continue;
 		gossip_whole_body(ctx->member, member, &ctx->out->arena, &body);
-		for (struct reader r = reader_of(body.relays);
-		     n < RELAYS_SHOWN && relay_entry_read(&r, &entry);)
-			n += add_entry(ctx, report, member, entry);
+		for (size_t k = 0; k < body.n_relays && n < RELAYS_SHOWN; k++)
+			n += add_entry(ctx, report, member, body.relays[k]);
 	}
 }

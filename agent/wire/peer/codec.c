@@ -226,6 +226,68 @@ static void drop_unknown_faults(const Weft__Peer__MemberBody *from, struct membe
 	}
 }
 
+/* We could not explain an obstacle that a later release has added. Its entry stays zero, and so
+ * identifies no Node. */
+static bool is_unknown_obstacle(const void *pb)
+{
+	switch ((enum node_obstacle)((const Weft__Peer__Unreached *)pb)->obstacle) {
+	case NODE_IS_TWIN:
+	case NODE_IN_ROUTE:
+	case NODE_IN_OWN_LAN:
+		return false;
+	}
+	return true;
+}
+
+#define UNREACHED Weft__Peer__Unreached, struct unreached
+static const struct pb_field unreached_fields[] = {
+	{ FIELD(UNREACHED, overlay_ip, overlay_ip), PB_NUMBER },
+	{ FIELD(UNREACHED, obstacle, obstacle), PB_NUMBER },
+};
+static const struct pb_table unreached_table = { &weft__peer__unreached__descriptor,
+						 FIELDS(unreached_fields),
+						 .is_unknown = is_unknown_obstacle };
+
+/* The relays are sent as parallel arrays, in half the space of one message for each. */
+static bool decode_relays(struct pb_decoder *d, const Weft__Peer__MemberBody *from,
+			  struct member_body *ret)
+{
+	struct relay_entry *relays = pb_alloc(d, from->n_relay_to, sizeof(*relays));
+
+	if (!relays)
+		return false;
+	if (from->n_relay_via != from->n_relay_to || from->n_relay_reason != from->n_relay_to)
+		return pb_refuse(d, "MemberBody has columns of different lengths");
+	for (size_t i = 0; i < from->n_relay_to; i++) {
+		uint32_t reason = from->relay_reason[i];
+
+		relays[i].peer = from->relay_to[i] % BLOCKS_MAX;
+		relays[i].relay = from->relay_via[i] % BLOCKS_MAX;
+		relays[i].reason = reason < RELAY_REASONS ? (enum relay_reason)reason
+							  : RELAY_REASON_CUT;
+	}
+	ret->n_relays = from->n_relay_to;
+	ret->relays = relays;
+	return true;
+}
+
+/* A number below BLOCKS_MAX takes at most two bytes, on which MEMBER_BODY_MAX relies. */
+static void encode_relays(const struct member_body *from, Weft__Peer__MemberBody *to,
+			  struct arena *arena)
+{
+	size_t n = from->n_relays;
+
+	to->n_relay_to = to->n_relay_via = to->n_relay_reason = n;
+	to->relay_to = protobuf_encode_alloc(arena, n, sizeof(*to->relay_to));
+	to->relay_via = protobuf_encode_alloc(arena, n, sizeof(*to->relay_via));
+	to->relay_reason = protobuf_encode_alloc(arena, n, sizeof(*to->relay_reason));
+	for (size_t i = 0; i < n; i++) {
+		to->relay_to[i] = from->relays[i].peer % BLOCKS_MAX;
+		to->relay_via[i] = from->relays[i].relay % BLOCKS_MAX;
+		to->relay_reason[i] = from->relays[i].reason;
+	}
+}
+
 #define MEMBER_BODY Weft__Peer__MemberBody, struct member_body
 static const struct pb_field member_body_fields[] = {
 	{ FIELD(MEMBER_BODY, epoch, epoch), PB_NUMBER },
@@ -245,9 +307,9 @@ static const struct pb_field member_body_fields[] = {
 	{ FIELD(MEMBER_BODY, behind_nat, behind_nat), PB_BOOL },
 	{ FIELD(MEMBER_BODY, outer, outer), PB_ENDPOINT },
 	{ FIELD(MEMBER_BODY, other_ip, other_ip), PB_IP },
-	{ FIELD(MEMBER_BODY, relays, relays), PB_BLOB, .max = RELAYED_PEERS_MAX * RELAY_ENTRY_LEN },
 	{ FIELD(MEMBER_BODY, node_ip4, node_ip), PB_IP },
-	{ FIELD(MEMBER_BODY, unreached, unreached), PB_BLOB, .max = UNREACHED_MAX * UNREACHED_LEN },
+	{ LIST(MEMBER_BODY, unreached, unreached, n_unreached), PB_MESSAGE,
+	  .table = &unreached_table },
 	{ LIST(MEMBER_BODY, faults, faults, n_faults), PB_MESSAGE, .table = &path_fault_table },
 };
 
@@ -274,7 +336,7 @@ static bool decode_member_body(struct pb_decoder *d, const void *pb, void *ours)
 	ret->wg = peer_wg_part_decode(pb_bytes_of(&from->wg));
 	decode_facts(from, &ret->facts);
 	drop_unknown_faults(from, ret);
-	return true;
+	return decode_relays(d, from, ret);
 }
 
 static void encode_member_body(const void *ours, void *pb, struct arena *arena)
@@ -291,6 +353,7 @@ static void encode_member_body(const void *ours, void *pb, struct arena *arena)
 	to->overlay_ip4 = protobuf_encode_bytes_or_none(arena_memdup(arena, overlay_ip.b, 4), 4);
 	to->wg = protobuf_borrow_bytes(wg, peer_wg_part_encode(&from->wg, wg));
 	encode_facts(&from->facts, to, arena);
+	encode_relays(from, to, arena);
 }
 
 static const struct pb_table member_body_table = { &weft__peer__member_body__descriptor,

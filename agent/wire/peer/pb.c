@@ -16,7 +16,11 @@
  * message is rejected if it uses a repeated field that is missing here, so even fields that this
  * agent does not read must be listed. */
 static const struct protobuf_count counts[] = {
+	{ &weft__peer__member_body__descriptor, 18, UNREACHED_MAX },
 	{ &weft__peer__member_body__descriptor, 20, KEY_IDS_MAX },
+	{ &weft__peer__member_body__descriptor, 26, RELAYED_PEERS_MAX },
+	{ &weft__peer__member_body__descriptor, 27, RELAYED_PEERS_MAX },
+	{ &weft__peer__member_body__descriptor, 28, RELAYED_PEERS_MAX },
 	{ &weft__peer__member_body__descriptor, 31, PATH_FAULTS_MAX },
 	{ &weft__peer__bye__descriptor, 3, TRY_INSTEAD_MAX },
 	{ &weft__peer__delta__descriptor, 1, DELTA_MEMBERS_MAX },

@@ -2,6 +2,7 @@
 /* These tests fail when peer.proto or struct facts has a field that the codec lacks. */
 #include "wire/peer/peer.h"
 
+#include "base/array.h"
 #include "lib/check.h"
 #include "proto/peer.pb-c.h"
 #include "lib/protobuf.h"
@@ -17,11 +18,22 @@ TEST(the_table_covers_struct_facts)
 	CHECK_UINT(offset, sizeof(struct facts));
 }
 
+static void put_relay(struct writer *writer, const char *to, const char *via, const char *reason)
+{
+	pb_string(writer, 26, to);
+	pb_string(writer, 27, via);
+	pb_string(writer, 28, reason);
+}
+
 static void put_some_value(struct writer *writer, const ProtobufCFieldDescriptor *field)
 {
 	if (field->descriptor == &weft__peer__path_fault__descriptor)
 		pb_string(writer, field->id,
 			  "\x0a\x10klmnopqrstuvwxyz\x10\x02\x18\x63\x20\x07\x28\x01");
+	else if (field->descriptor == &weft__peer__unreached__descriptor)
+		pb_string(writer, field->id, "\x0dwxyz\x10\x02");
+	else if (strncmp(field->name, "relay_", strlen("relay_")) == 0)
+		put_relay(writer, "ab", "cd", "\x01\x03");
 	else if (field->label == PROTOBUF_C_LABEL_REPEATED)
 		pb_string(writer, field->id, "12345678");
 	else if (field->descriptor == &weft__peer__endpoint__descriptor)
@@ -87,8 +99,41 @@ TEST(faults_are_bounded)
 	arena_done(&arena);
 }
 
+TEST(the_columns_of_relays_must_agree)
+{
+	static const char *const columns[][3] = { { "ab", "c", "ef" },
+						  { "ab", "cd", "e" },
+						  { "a", "cd", "ef" } };
+	SCOPED_ARENA(arena);
+
+	for (size_t i = 0; i < ARRAY_SIZE(columns); i++) {
+		uint8_t room[64];
+		struct writer writer = writer_to(room, sizeof(room));
+
+		put_relay(&writer, columns[i][0], columns[i][1], columns[i][2]);
+		CHECK(!member_codec.decode(writer_bytes(&writer), &arena,
+					   &(struct member_body){ 0 }, NULL));
+	}
+}
+
+TEST(the_reasons_of_a_later_release_are_tolerated)
+{
+	uint8_t room[64];
+	struct writer writer = writer_to(room, sizeof(room));
+	struct member_body body;
+	SCOPED_ARENA(arena);
+
+	pb_string(&writer, 18, "\x0dwxyz\x10\x63");
+	put_relay(&writer, "a", "b", "\x63");
+	REQUIRE(member_codec.decode(writer_bytes(&writer), &arena, &body, NULL));
+	CHECK(body.n_unreached == 1 && body.unreached->overlay_ip == 0);
+	CHECK(body.n_relays == 1 && body.relays->reason == RELAY_REASON_CUT);
+}
+
 TEST(the_largest_body_fits)
 {
+	struct relay_entry relays[RELAYED_PEERS_MAX];
+	struct unreached unreached[UNREACHED_MAX];
 	struct path_fault faults[PATH_FAULTS_MAX];
 	struct member_body body;
 	struct arena arena;
@@ -109,10 +154,15 @@ TEST(the_largest_body_fits)
 	arena_init(&arena, ARENA_UNLIMITED);
 	body.uses_relays = body.is_relay = body.behind_nat = true;
 	body.outer = body.control;
-	body.relays.len = RELAYED_PEERS_MAX * RELAY_ENTRY_LEN;
-	body.relays.data = arena_alloc(&arena, body.relays.len);
+	for (size_t i = 0; i < RELAYED_PEERS_MAX; i++)
+		relays[i] = (struct relay_entry){ UINT16_MAX, UINT16_MAX, RELAY_REASONS - 1 };
+	body.n_relays = RELAYED_PEERS_MAX;
+	body.relays = relays;
 	body.node_ip.len = 16;
-	body.unreached = (struct bytes){ body.relays.data, UNREACHED_MAX * UNREACHED_LEN };
+	for (size_t i = 0; i < UNREACHED_MAX; i++)
+		unreached[i] = (struct unreached){ UINT32_MAX, NODE_IN_OWN_LAN };
+	body.n_unreached = UNREACHED_MAX;
+	body.unreached = unreached;
 	CHECK(member_codec.encode(&body, &arena).len <= MEMBER_BODY_MAX);
 	arena_done(&arena);
 }

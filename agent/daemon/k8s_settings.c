@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Applies the settings that come from Kubernetes: the Service ranges, and this node's own and
- * advertised addresses unless they are configured explicitly. */
+/* Applies the settings that come from Kubernetes: the Service ranges, the API server's port, and
+ * this node's own and advertised addresses unless they are configured explicitly. */
 #include "daemon/daemon.h"
 
 #include "io/ruleset/ruleset.h"
 
 #define ADVERTISED "advertised"
+#define API_PORT   "api-port"
 #define HOST_IP    "host-ip"
 #define SERVICES   "services"
 
@@ -40,6 +41,9 @@ void agent_k8s_settings_read_saved(struct agent *agent)
 	read_saved(agent, HOST_IP, &agent->host_ip, sizeof(agent->host_ip));
 	if (agent->host_ip.len != 4 && agent->host_ip.len != 16)
 		agent->host_ip = (struct ip){ 0 };
+	if (agent->config.k8s)
+		read_saved(agent, API_PORT, &agent->config.api_port,
+			   sizeof(agent->config.api_port));
 	read_saved(agent, SERVICES, &services, sizeof(services));
 	if (is_range_of(services.v4, 4) && is_range_of(services.v6, 16))
 		(void)ruleset_want_services(dataplane_ruleset(agent->kernel), &services);
@@ -77,6 +81,14 @@ static void follow_services(struct agent *agent, const struct service_ranges *se
 	agent_dataplane_audit(agent);
 }
 
+static void follow_api_port(struct agent *agent, uint16_t port)
+{
+	if (!port || port == agent->config.api_port)
+		return;
+	agent->config.api_port = port;
+	save(agent, API_PORT, &port, sizeof(port));
+}
+
 const struct k8s_news *agent_k8s_settings(struct agent *agent, const struct k8s_news *from,
 					  struct arena *arena)
 {
@@ -89,5 +101,6 @@ const struct k8s_news *agent_k8s_settings(struct agent *agent, const struct k8s_
 		if (strcmp(news->nodes[i].name, agent->config.name) == 0)
 			follow_own_node(agent, &news->nodes[i]);
 	follow_services(agent, &news->services);
+	follow_api_port(agent, news->api_port);
 	return news;
 }

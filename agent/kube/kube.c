@@ -298,6 +298,7 @@ static void update_agent(struct kube *kube)
 			    .ledger_range = may_choose_range(kube) ? kube->ranges.of_ledger : NULL,
 			    .host = own ? own->host : (struct k8s_host){ .ip_len = 0 },
 			    .services = kube->ranges.services,
+			    .api_port = kube->ranges.api_port,
 			    .failure = first_failure(kube),
 			    .stale_ms = measure_stale_ms(kube),
 			    .role = role_of(kube),

@@ -7,7 +7,7 @@
  *
  *   informer, cache   list and watch Nodes, namespaces, policies and this node's pods
  *   secret            reads or creates the cluster's key file
- *   ranges            looks up the ranges of pods and Services
+ *   ranges            looks up the ranges of pods and Services, and the API server's port
  *   own_node          writes the condition and the Event of this Node
  *   call              carries the agent's own requests: ledger, Lease, token reviews
  *

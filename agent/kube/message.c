@@ -107,6 +107,7 @@ Weft__Local__Request *message_encode(const struct message *message, struct arena
 	kube->ignored_annotation = protobuf_borrow_string(message->host.ignored);
 	kube->is_misconfigured = message->is_misconfigured;
 	kube->services = protobuf_borrow_string(message->services ?: "");
+	kube->api_port = message->api_port;
 	kube->stale_ms = message->stale_ms;
 	kube->jwt = protobuf_borrow_string(message->jwt);
 	kube->n_findings = message->n_findings;

@@ -26,6 +26,7 @@ struct message {
 	const char *ledger_range;
 	struct k8s_host host; /* this Node's host IP and pod CIDR */
 	const char *services, *failure, *jwt;
+	uint16_t api_port;     /* 0 if unknown */
 	bool is_misconfigured; /* `failure` is about a setting, and we do nothing else */
 	uint64_t stale_ms; /* how long we have been unable to watch namespaces, policies or pods */
 	enum node_role role;

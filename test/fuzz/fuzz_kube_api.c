@@ -170,6 +170,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		try_event(resource, text);
 	}
 	k8s_services_decode(text, (char[KUBE_SERVICES_SIZE]){ 0 });
+	(void)k8s_api_port_decode(text);
 	k8s_range_decode(text, (char[KUBE_RANGE_SIZE]){ 0 });
 	try_stored(text);
 	try_review(text);

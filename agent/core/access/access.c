@@ -72,6 +72,7 @@ static void build_want(struct access_ctx *ctx, bool is_complete)
 		.overlay_ip = blocks_overlay_ip(&ctx->ipam->blocks),
 		.nodes = ctx->nodes.want,
 		.agent_port = ctx->settings->port,
+		.api_port = ctx->settings->api_port,
 	};
 	clients_want(ctx);
 	routes_want(ctx);
@@ -111,6 +112,7 @@ void access_run(struct access_ctx *ctx)
 	has_new_front = front_run(ctx);
 	if (routes_run(ctx) || has_new_nodes || has_new_front || ports_run(ctx) ||
 	    ctx->local_version != local_version_of(ctx) || is_complete != ctx->want.is_complete ||
+	    ctx->want.api_port != ctx->settings->api_port ||
 	    instant_reached(ctx->out->now, remote_change_due(ctx)))
 		build_want(ctx, is_complete);
 	ctx->is_idle = ctx->view->config.n_access == 0 && !ctx->has_new_groups &&

@@ -279,6 +279,7 @@ struct want_access {
 	struct want_nodes nodes;
 	struct want_front front;
 	uint16_t agent_port;
+	uint16_t api_port; /* the port of Kubernetes' API server; 0 if none is known */
 	/* A manager has opened this host, and `open_to` lists the pods of all nodes that may
 	 * connect to it. */
 	bool is_host_open;

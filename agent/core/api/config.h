@@ -121,6 +121,8 @@ struct config {
 	/* The UDP port for path probes; 0 if there is no probe socket, in which case no path is
 	 * measured. */
 	uint16_t probe_port;
+	/* The API server's port, as weft-kube last reported it, also to an earlier agent; or 0. */
+	uint16_t api_port;
 	uint16_t metrics_port; /* the TCP port for /metrics, or 0 */
 	/* The ids of the cluster secret's keys at startup; empty if weft-kube has not delivered the
 	 * secret yet. */

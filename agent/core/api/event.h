@@ -247,6 +247,7 @@ struct k8s_news {
 	const struct object_list *lists;
 	uint64_t stale_ms; /* how long the API watches have been broken; 0 if they work */
 	struct service_ranges services;
+	uint16_t api_port;  /* the API server's own port, not its Service's; 0 if unknown */
 	struct ip host_ip;  /* this Node's address, if known */
 	bool lacks_network; /* the kubelet says that its runtime has no CNI configuration */
 	/* An annotation of this Node that is unknown or has an unusable value; otherwise empty. */

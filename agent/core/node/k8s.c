@@ -176,6 +176,8 @@ void k8s_update(struct node_ctx *ctx, const struct request *request)
 	memcpy(k8s->ignored_annotation, news->ignored_annotation, sizeof(k8s->ignored_annotation));
 	k8s->is_misconfigured = news->is_misconfigured;
 	k8s->services = news->services;
+	if (news->api_port)
+		ctx->settings.api_port = news->api_port;
 	if (news->host_ip.len)
 		k8s->host_ip = news->host_ip;
 	for (size_t i = 0; list && i < news->n; i++)

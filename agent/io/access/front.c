@@ -14,7 +14,6 @@
 #include "base/array.h"
 
 enum {
-	API_PORT = 6443,
 	PRIORITY_OF_LEAVING = NF_IP_PRI_MANGLE - 1,   /* before DNAT, and before hub.c */
 	PRIORITY_OF_MARKING = NF_IP_PRI_FILTER + 11,  /* after the routes to LANs */
 	PRIORITY_OF_KEEPING = NF_IP_PRI_NAT_SRC - 15, /* before anybody masquerades */
@@ -95,10 +94,12 @@ static void add_exit(struct table_draft *draft, struct prefix_list lans)
 	rule = table_new_rule(draft);
 	nft_match_local_destination(rule);
 	table_add_verdict(draft, rule, NF_ACCEPT, "this node itself");
-	rule = table_new_rule(draft);
-	nft_match_dport(rule, IPPROTO_TCP, API_PORT);
-	nft_match_ct_bits(rule, NFT_CT_STATUS, IPS_DST_NAT, true);
-	table_add_verdict(draft, rule, NF_ACCEPT, "the Service of Kubernetes' API");
+	if (draft->pass->want->api_port) {
+		rule = table_new_rule(draft);
+		nft_match_dport(rule, IPPROTO_TCP, draft->pass->want->api_port);
+		nft_match_ct_bits(rule, NFT_CT_STATUS, IPS_DST_NAT, true);
+		table_add_verdict(draft, rule, NF_ACCEPT, "the Service of Kubernetes' API");
+	}
 	/* A rule of its own, because it fails for a packet that conntrack calls invalid. */
 	rule = table_new_rule(draft);
 	nft_add_ct_label(rule, CT_LABEL_EXIT);

@@ -13,7 +13,6 @@
 #define NODES_SET "nodes"
 
 enum {
-	API_PORT = 6443,
 	/* A VPN replaces the default route by two routes of length 1. */
 	NETWORK_LEN_MIN = 2,
 	/* After DNAT, so that a Service leads to a Node too, and after the marks of gateway.c. */
@@ -60,7 +59,8 @@ void nodes_add_rules(struct table_draft *draft, struct address_list addresses)
 	add_marking(draft);
 	table_add_hook(draft, "from_host", "route", NF_INET_LOCAL_OUT, PRIORITY_OF_MARKING);
 	exempt_port(draft, draft->pass->want->agent_port, "agents do not depend on the tunnel");
-	exempt_port(draft, API_PORT, "nor does the kubelet");
+	if (draft->pass->want->api_port)
+		exempt_port(draft, draft->pass->want->api_port, "nor does the kubelet");
 	add_marking(draft);
 	table_add_hook(draft, "finish", "filter", NF_INET_POST_ROUTING, NF_IP_PRI_FILTER);
 	rule = table_new_rule(draft);

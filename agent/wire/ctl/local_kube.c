@@ -264,6 +264,7 @@ bool local_kube_decode_update(const Weft__Local__Kube *from, struct arena *arena
 		if (!decode_finding(from->findings[i], &findings[i], err))
 			return false;
 	ret->services = decode_services(arena_strdup(arena, from->services));
+	ret->api_port = from->api_port <= UINT16_MAX ? (uint16_t)from->api_port : 0;
 	ret->lacks_network = from->lacks_network;
 	ret->is_misconfigured = from->is_misconfigured;
 	ret->ranges_unknown = from->ranges_unknown;

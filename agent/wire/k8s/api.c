@@ -329,6 +329,21 @@ void k8s_services_decode(struct bytes json, char ret[static KUBE_SERVICES_SIZE])
 	ret[len] = '\0';
 }
 
+/* The first address is for all clients. A later one may be that of the Service. */
+uint16_t k8s_api_port_decode(struct bytes json)
+{
+	struct bytes first = first_of(json_cut_field(json, "serverAddressByClientCIDRs"));
+	char address[KUBE_TEXT_MAX + 1] = "";
+	const char *colon;
+	uint64_t port;
+
+	(void)decode_word(json_cut_field(first, "serverAddress"), "", address, KUBE_TEXT_MAX, NULL);
+	colon = strrchr(address, ':');
+	if (!colon || text_parse_number(colon + 1, 1, UINT16_MAX, &port, NULL) < 0)
+		return 0;
+	return (uint16_t)port;
+}
+
 bool k8s_node_has_label(const struct k8s_item *node, const char *key)
 {
 	return node->labels.len > 0 && json_cut_field(node->labels, key).len > 0;

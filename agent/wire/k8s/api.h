@@ -225,3 +225,5 @@ void k8s_range_decode(struct bytes json, char ret[static KUBE_RANGE_SIZE]);
 /* Extracts the Service address ranges from a Kubernetes ServiceCIDR object, as a comma-separated
  * list. The result is empty if the object has no spec.cidrs. */
 void k8s_services_decode(struct bytes json, char ret[static KUBE_SERVICES_SIZE]);
+/* Returns the port that the API server advertises in its APIVersions object, or 0. */
+uint16_t k8s_api_port_decode(struct bytes json);

@@ -14,7 +14,7 @@ import pytest
 from wefttest import NotYet, lines, traffic, wait_until
 from wefttest.access import wait_source
 from wefttest.agent import warnings_of
-from wefttest.kube.homes import Homes
+from wefttest.kube.homes import API_PORT, Homes
 from wefttest.lines import SYMMETRIC, Cloud, Home
 from wefttest.traffic import Dial
 from wefttest.vm import encrypted
@@ -100,12 +100,13 @@ def test_service_leads_to_a_pod_on_the_host_network(net):
 
 def test_weft_and_the_kubelet_do_not_use_the_route(net):
     n1, n2, *_ = net.nodes
-    with Tcpdump(n2, f"dst {n1.address} and (port 6443 or port 6785)", "weft-wg") as in_tunnel:
-        traffic.assert_verdicts([Dial(n2, n1, "tcp/10250")], [Dial(n2, n1, "tcp/6443")])
+    exempt = f"dst {n1.address} and (port {API_PORT} or port 6785)"
+    with Tcpdump(n2, exempt, "weft-wg") as in_tunnel:
+        traffic.assert_verdicts([Dial(n2, n1, "tcp/6443")], [Dial(n2, n1, f"tcp/{API_PORT}")])
         with Dial(n2, n1, "tcp/6785").start():
             in_tunnel.assert_empty()
     with Dial(n2.client, n1, "tcp/6785").start() as refused:
-        traffic.assert_verdicts([Dial(n2.client, n1, "tcp/6443")])
+        traffic.assert_verdicts([Dial(n2.client, n1, f"tcp/{API_PORT}")])
         with pytest.raises(OSError):
             refused.getpeername()
 

@@ -274,6 +274,11 @@ class FakeApi:
         for what in objects:
             self.held[what["kind"]][name_of(what)] = what
 
+    def advertise(self, address):
+        self.stored["api"] = {"kind": "APIVersions", "serverAddressByClientCIDRs": [
+            {"clientCIDR": "0.0.0.0/0", "serverAddress": address},
+            {"clientCIDR": "10.96.0.0/12", "serverAddress": "10.96.0.1:443"}]}
+
     def start(self):
         """Also after stop(), at the same port."""
         self.stopping = False

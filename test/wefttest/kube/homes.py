@@ -16,6 +16,7 @@ from wefttest.layout import RANGE
 from wefttest.lines import Lines
 
 SERVICES = "10.96.0.0/12"
+API_PORT = 16443  # what the API server advertises, as in MicroK8s
 # As kube-proxy's: it masquerades all clients but pods.
 PROXY = f"""table ip proxy {{
     chain services {{ }}
@@ -59,6 +60,7 @@ class Homes(Lines):
         self.api = self.running.enter_context(
             ReviewingApi(fakeapi.make_certificates(f"{directory}/pki")))
         self.api.stored["kubernetes"] = {"spec": {"cidrs": [SERVICES]}}
+        self.api.advertise(f"{self.nodes[0].address}:{API_PORT}")
         return self
 
     def __exit__(self, *failure):

@@ -241,6 +241,7 @@ TEST(drops_of_clients_routes_and_multicast_need_no_conntrack_entry)
 					  .prefix6 = { { 0xfd, 1 } },
 					  .overlay_ip = 0x0a200001,
 					  .multicast_port = 6788,
+					  .api_port = 6443,
 					  .n_clients = 1,
 					  .clients = &client,
 					  .n_routes = ARRAY_SIZE(routes),

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Helpers shared by the client, route and multicast commands. */
+/* Helpers shared by the client, route, publish and multicast commands. */
 #include "cli/cli.h"
 #include "cli/print.h"
 #include "core/ledger/ledger.h"

@@ -325,11 +325,10 @@ struct feed ledger_decode(const struct call *call, struct bytes file, const char
 struct rows ledger_fetch(const struct call *call);
 /* Sends a command to the leader, and waits until the local copy of the ledger shows the change. */
 void ledger_send(const struct call *call, const struct command *command);
-/* Lists the ledger's WireGuard clients, routes and multicast settings on standard error, if there
- * are any. */
+/* Lists the ledger's access entries on standard error, if there are any. */
 void ledger_print_access(const struct ledger_config *config, const char *heading);
 
-/* ---- access.c: WireGuard clients, routes and multicast. These functions exit on failure. */
+/* ---- access.c: helpers for the commands on access entries. They exit on failure. */
 
 /* Stores the values of --network and --namespace in entry->scopes, the list of networks and
  * namespaces to which a client, route or multicast setting applies. */

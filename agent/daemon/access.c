@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides when io/access configures the kernel for VPN clients, LAN routes and multicast: after
- * each change, and every two seconds while any of them is in use. */
+/* Decides when io/access configures the kernel: after each change, and every two seconds while
+ * it has anything there. */
 #include "daemon/daemon.h"
 
 #include "core/api/out.h"

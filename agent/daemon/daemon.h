@@ -29,7 +29,7 @@
  *   filter.c       network policy: the rules to install, and the packets that they refuse
  *   flows.c        the recording of who talks to whom
  *   querier.c      multicast: IGMP queries and reports
- *   access.c       schedules kernel updates for VPN clients, routes and multicast
+ *   access.c       schedules the kernel updates of io/access
  *   dataplane.c    schedules all other kernel updates, and attaches pods
  *   seeds.c        the first addresses to dial: --peer, and the last connections
  *   reload.c       reads the settings again on request
@@ -467,7 +467,7 @@ void agent_flows_close(struct agent *agent); /* also saves the recorded flows to
 int agent_querier_follow(struct agent *agent, struct err *err);
 void agent_querier_close(struct agent *agent);
 
-/* access.c: kernel updates for VPN clients, LAN routes and multicast */
+/* access.c: the kernel updates of io/access */
 void agent_access_open(struct agent *agent);
 void agent_access_close(struct agent *agent);
 void agent_access_turn(struct agent *agent);

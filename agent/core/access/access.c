@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The entry points through which core.c drives WireGuard clients, external routes and multicast:
- * setup, teardown, and the work that follows each event. Each client, route and multicast network
- * is configured by an entry in the ledger. */
+/* The entry points through which core.c drives this folder: setup, teardown, and the work that
+ * follows each event. */
 #include "core/access/private.h"
 
 #include <stdlib.h>
@@ -43,9 +42,8 @@ void access_reported(struct access_ctx *ctx, const struct access_report *report)
 	ctx->nodes.review_at = ctx->out->now;
 }
 
-/* We wait for the ledger, because it says what to configure. Even if it lists no clients, routes or
- * multicast networks, we run once (`is_idle` starts as false) to remove any that the previous agent
- * process left in the kernel. */
+/* We wait for the ledger, because it says what to configure. Even if it has no entries, we run once
+ * (`is_idle` starts as false) to remove what the previous agent process left in the kernel. */
 static bool may_work(const struct access_ctx *ctx)
 {
 	return ctx->route->forwarding.peers_known && !ctx->settings->gossip_only;

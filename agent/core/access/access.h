@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Three features that go beyond unicast between pods: WireGuard clients, routes to external
- * networks, and multicast (docs/internals/access.md). An operator enables each with an entry in the
- * ledger, which lists the scopes that may use it. Only routes to Kubernetes Nodes need no entry.
+ * All traffic other than unicast between pods that Weft has to arrange: WireGuard clients, routes
+ * to LANs, hosts and Kubernetes Nodes, exits, published ports, and multicast
+ * (docs/internals/access.md). An operator enables each with an entry in the ledger, which lists the
+ * scopes that may use it. Only routes to Nodes need no entry.
  *
  *   clients.c    a WireGuard client is a pod that the agent attaches by itself
  *   routes.c     chooses the gateway of each route, and lists the pods that may use it
@@ -14,8 +15,8 @@
  *   multicast.c  follows which pods have joined which groups
  *   scope.c      says whether a pod is in a network or a namespace
  *
- * The features are independent of each other. Each fills in its part of a struct want_access, which
- * access.c rebuilds after any change and the daemon passes to io/access.
+ * Each file fills in its part of a struct want_access, which access.c rebuilds after any change and
+ * the daemon passes to io/access.
  */
 #include "core/policy/policy.h"
 
@@ -62,7 +63,7 @@ struct access_ctx {
 	const struct config *settings;
 	const struct ledger *view;
 
-	/* The ledger enables none of the three features, and no client pods or multicast groups
+	/* The ledger has no entry, no Node needs a route, and no client pods or multicast groups
 	 * remain to be cleaned up. */
 	bool is_idle;
 	struct want_access want;
@@ -89,7 +90,7 @@ struct access_ctx {
 	bool has_new_groups;
 };
 
-/* ---- access.c: the entry points for all three features */
+/* ---- access.c: the entry points for core.c */
 
 void access_init(struct access_ctx *ctx, struct policy_ctx *policy);
 void access_done(struct access_ctx *ctx);

@@ -1,10 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
-/*
- * Declarations shared by the files in access/, which implement WireGuard clients, external routes
- * and multicast. Each *_want() function fills in its part of ctx->want, the desired kernel
- * configuration.
- */
+/* Declarations shared by the files in access/. Each *_want() function fills in its part of
+ * ctx->want, the desired kernel configuration. */
 #include "base/vec.h"
 #include "core/access/access.h"
 

@@ -1,11 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The types for WireGuard clients, routes to a LAN behind a node, and multicast.
- * core/access/access.h explains the three features.
- *
- * Each feature applies to a scope. The want_* structs describe the desired state of this node's
- * kernel.
+ * The types for WireGuard clients, routes, exits, published ports and multicast, which
+ * core/access/access.h explains: the ledger's entries, the desired state of this node's kernel (the
+ * want_* structs), and what the kernel reports.
  */
 #include "base/vec.h"
 #include "core/api/transport.h"

@@ -45,7 +45,7 @@ enum event_type {
 	EVENT_UNDERLAY,     /* the underlay's address, device or MTU changed */
 	EVENT_KERNEL,       /* the daemon has reconciled the kernel with the desired state */
 	EVENT_HOST_VETHS,   /* a fresh list of the host veths that exist in the kernel */
-	EVENT_ACCESS,       /* the result of setting up clients, routed subnets and multicast */
+	EVENT_ACCESS,       /* the result of applying struct want_access to the kernel */
 	EVENT_MEMBERSHIP,   /* a pod has joined or left a multicast group */
 	EVENT_FLOWS,        /* newly observed connections, for `weftctl flows` */
 	EVENT_TRAFFIC,      /* lists the address blocks to which packets have just gone */

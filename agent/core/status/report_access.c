@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reports WireGuard clients, routes with their gateways, and multicast groups. */
+/* Reports WireGuard clients, open hosts, routes with their gateways, and multicast groups. */
 #include "core/status/private.h"
 
 /* The most multicast groups listed per network or namespace, since pods can join very many. */

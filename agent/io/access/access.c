@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Configures the kernel for three optional features: WireGuard clients, routes to outside networks,
- * and multicast (access.h).
+ * Configures the kernel as struct want_access says (access.h).
  *
  * A pass reads the kernel's current state and corrects whatever differs from the desired state. We
- * run one for each feature that is in use, or may have left links, routes or rules behind.
+ * run one for each part that is in use, or may have left links, routes or rules behind.
  */
 #include "io/access/private.h"
 
@@ -19,7 +18,7 @@ struct access_io *access_io_new(struct netlink *route, struct netlink *filter)
 		.route = route,
 		.filter = filter,
 		.wg.nl = NETLINK_CLOSED,
-		/* Run each feature's pass at least once, to remove anything that the agent left in
+		/* Run each part's pass at least once, to remove anything that the agent left in
 		 * the kernel before a restart. */
 		.is_active = { true, true, true },
 		.hub_wiring = { NFPROTO_NETDEV, "weft-clients" },

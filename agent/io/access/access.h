@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Configures the kernel for three optional features: WireGuard clients, routes to outside networks
- * through a gateway node, and multicast. The core describes them in struct want_access
- * (docs/internals/access.md).
+ * Configures the kernel for WireGuard clients, routes, exits, published ports and multicast. The
+ * core describes them in struct want_access (docs/internals/access.md).
  *
- * Each feature is one file, with links and nftables tables of its own that exist only while it is
- * in use. A pass reads what the kernel has and corrects it, so the same code handles a change, a
- * restart and another program's interference. All of it goes on working without the agent.
+ * The links and nftables tables of a feature exist only while it is in use. A pass reads what the
+ * kernel has and corrects it, so the same code handles a change, a restart and another program's
+ * interference. All of it goes on working without the agent.
  *
  *   hub.c      the clients' WireGuard device, and its wiring to their veths
  *   hub_kube.c what those clients may reach on a Kubernetes Node
@@ -38,7 +37,7 @@ void access_io_follow_paths(struct access_io *io, const struct want_access *want
 /* Returns false if none of these features is installed, so passes can be skipped until one is
  * wanted. */
 bool access_io_is_active(const struct access_io *io);
-/* Removes the kernel objects of all three features. `weftd --reset` calls this. */
+/* Removes the kernel objects of all these features. `weftd --reset` calls this. */
 int access_io_reset(struct netlink *route, struct netlink *filter, struct err *err);
 
 /* The NFLOG group on which the agent receives pods' IGMP reports, and multicast packets that it

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Internal declarations for the three features in this folder: WireGuard clients (hub.c), routes to
- * outside networks (gateway.c) and multicast (copier.c). Each has its own nftables tables.
+ * Internal declarations for this folder, whose files access.h lists.
  *
  * A pass reads the kernel's current state and corrects whatever differs from the desired state.
  */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writes the small nftables tables for WireGuard clients, routes and multicast. They have few rules
- * and no counters, so we do not compare individual rules. Instead, the caller builds a draft of the
- * whole table, and a digest (hash) of the draft tells us whether anything has changed.
+ * Writes the small nftables tables of this folder. They have few rules and no counters, so we do
+ * not compare individual rules. Instead, the caller builds a draft of the whole table, and a digest
+ * (hash) of the draft tells us whether anything has changed.
  *
  * An update replaces all rules, but keeps the chains, sets and elements that are still wanted. If
  * those were replaced too, even in one transaction, a packet could miss both the old and the new

@@ -439,3 +439,21 @@ TEST(writes_the_condition)
 	CHECK_SCREEN(k8s_network_encode(true, "2026-01-02T03:04:05Z", &arena));
 	arena_done(&arena);
 }
+
+static uint16_t port_of(const char *address)
+{
+	return k8s_api_port_decode(
+		text("{\"serverAddressByClientCIDRs\":[{\"serverAddress\":\"%s\"},"
+		     "{\"serverAddress\":\"10.96.0.1:443\"}]}",
+		     address));
+}
+
+TEST(the_servers_port_is_that_of_its_first_address)
+{
+	CHECK_UINT(port_of("192.0.2.1:16443"), 16443);
+	CHECK_UINT(port_of("[fd00::1]:8443"), 8443);
+	CHECK_UINT(port_of("api.example.com:443"), 443);
+	CHECK_UINT(port_of("[fd00::1]"), 0);
+	CHECK_UINT(port_of("192.0.2.1:70000"), 0);
+	CHECK_UINT(k8s_api_port_decode(text("{\"kind\":\"Status\",\"code\":403}")), 0);
+}

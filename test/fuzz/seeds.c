@@ -110,23 +110,50 @@ static void query_body(struct arena *arena)
 	save("peer_decode", "query-body", body, packed.len + 1);
 }
 
+static void save_message(const char *name, const struct message *message, struct arena *arena)
+{
+	struct bytes packed = peer_encode(message, arena);
+	uint8_t body[SEED_MAX] = { 0 };
+
+	while (all_types[body[0]] != message->type)
+		body[0]++;
+	memcpy(body + 1, packed.data, packed.len);
+	save("peer_decode", name, body, packed.len + 1);
+}
+
 static void member_with_keys(struct arena *arena)
 {
 	struct member_update update = { .uid = { { 1 } }, .incarnation = 1, .version = 1 };
 	struct message message = { .type = MESSAGE_DELTA, .delta = { 1, &update } };
-	uint8_t body[SEED_MAX] = { 0 };
-	struct bytes packed;
 
 	update.body.wg = (struct member_wg){ ENCRYPT_ALL, .key.port = 6786 };
 	update.body.n_relays = update.body.n_unreached = 1;
 	update.body.relays = &(struct relay_entry){ 1, 2, RELAY_REASON_LOSS };
 	update.body.unreached = &(struct unreached){ 0x0a200001, NODE_IN_ROUTE };
 	update.raw = member_codec.encode(&update.body, arena);
-	packed = peer_encode(&message, arena);
-	while (all_types[body[0]] != MESSAGE_DELTA)
-		body[0]++;
-	memcpy(body + 1, packed.data, packed.len);
-	save("peer_decode", "member-with-keys", body, packed.len + 1);
+	save_message("member-with-keys", &message, arena);
+}
+
+static void entries(struct arena *arena)
+{
+	static const struct access_entry all[] = {
+		{ ACCESS_CLIENT, "shop", 1, { { { 1 } } }, .client = { "laptop", { { 1 } }, 2 } },
+		{ ACCESS_ROUTE,
+		  "shop",
+		  1,
+		  { { { 1 } } },
+		  .route = { { { { 192, 168 }, 4 }, 16 } } },
+		{ ACCESS_MULTICAST, "shop", .multicast = { 1 } },
+		{ ACCESS_HOST, "shop", 1, { { { 1 } } } },
+		{ ACCESS_EXIT, "shop", 1, { { { 1 } } } },
+		{ ACCESS_PORTS, "shop", .ports = { "web", 1, { { PROTOCOL_TCP, 80, 80, 8080 } } } },
+	};
+	struct ledger_config config = { .leader.b = { 1 },
+					.n_access = ARRAY_SIZE(all),
+					.access = all };
+	struct message message = { .type = MESSAGE_FEED, .feed.rows.config = &config };
+
+	save_message("feed-with-entries", &message, arena);
 }
 
 static void peers(struct prng *prng)
@@ -157,6 +184,7 @@ static void peers(struct prng *prng)
 	}
 	query_body(&arena);
 	member_with_keys(&arena);
+	entries(&arena);
 	save("conn", "from-the-preamble", stream, w.len);
 	memmove(stream + 2, stream + 2 + WIRE_PREAMBLE_LEN, w.len - 2 - WIRE_PREAMBLE_LEN);
 	stream[0] = 1;

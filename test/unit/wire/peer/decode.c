@@ -278,7 +278,7 @@ TEST(member_bodies_are_bounded)
 	refuse_body(6, "\x0a\x00\x00", 3);
 	refuse_body(50, "zzzzz", 5);
 
-	pb_bytes(&body, 1000, filler, 1764);
+	pb_bytes(&body, 1000, filler, MEMBER_BODY_MAX + 4);
 	delta_of(&p, &body);
 	refused(&p, MESSAGE_DELTA);
 

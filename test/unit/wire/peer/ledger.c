@@ -206,3 +206,15 @@ TEST(an_entry_has_the_fields_of_one_kind)
 	CHECK_INT(command.access.entry.kind, ACCESS_ROUTE);
 	CHECK_UINT(command.access.entry.route.prefix.ip.b[0], 0);
 }
+
+/* They are nested more deeply than anything else. */
+TEST(published_ports_pass_in_a_feed)
+{
+	struct access_entry entry = { ACCESS_PORTS, .ports = { "web", 1, { { .first = 80 } } } };
+	struct ledger_config config = { .leader.b = { 1 }, .n_access = 1, .access = &entry };
+	struct feed feed = { .rows.config = &config }, back = { 0 };
+	SCOPED_ARENA(arena);
+
+	REQUIRE(pb_decode(&feed_table, pb_encode(&feed_table, &feed, &arena), &arena, &back, NULL));
+	CHECK_UINT(back.rows.config->access->ports.ranges->first, 80);
+}

@@ -59,7 +59,7 @@ TEST(every_repeated_field_has_a_limit)
 		&weft__peer__slices__descriptor,        &weft__peer__want_slices__descriptor,
 		&weft__peer__query_answers__descriptor, &weft__peer__query_body__descriptor,
 	};
-	const ProtobufCMessageDescriptor *queue[64];
+	const ProtobufCMessageDescriptor *queue[128];
 	size_t n = 0, n_repeated = 0;
 
 	for (size_t i = 0; i < ARRAY_SIZE(roots); i++)
@@ -71,7 +71,7 @@ TEST(every_repeated_field_has_a_limit)
 			bool listed = false;
 
 			if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
-				REQUIRE(n < 64);
+				REQUIRE(n < ARRAY_SIZE(queue));
 				queue[n++] = field->descriptor;
 			}
 			if (field->label != PROTOBUF_C_LABEL_REPEATED)

@@ -17,6 +17,7 @@
 
 #include "base/vec.h"
 #include "base/xalloc.h"
+#include "core/api/mutants.h"
 
 enum { K8S_DRAWS = 16 }; /* how many random Kubernetes Nodes to consider at a time */
 
@@ -586,6 +587,10 @@ static bool another_answers_for(const struct member_ctx *ctx, const struct membe
 	struct endpoint control = address_of(ctx, member);
 	const struct conn *conn = conns_to(&ctx->conns, &control);
 
+	/* Nobody can dial a member behind NAT, but Kubernetes knows that it has gone. */
+	if (RULE(gone_home_is_suspected,
+		 !control.ip_len && k8s_lacks_member(ctx->node, &member->uid)))
+		return true;
 	return (conn && conn->state == CONN_UP) || has_lost_address(ctx, member, &control) ||
 	       has_our_address(ctx, member, &control);
 }
@@ -846,6 +851,9 @@ static bool needs_k8s_nodes(struct member_ctx *ctx)
 	size_t up = conns_count_all(&ctx->conns, CONN_UP);
 
 	if (up < 2 || (ctx->dial.needs.searches && up < K8S_ASK))
+		return true;
+	/* Homes that have only each other cannot learn a public node's new address by gossip. */
+	if (RULE(homes_seek_public_node, dials_in_tunnel(ctx)))
 		return true;
 	return member_is_offered_cluster(ctx) && !stored_term_is_shown(ctx);
 }

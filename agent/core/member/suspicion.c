@@ -202,7 +202,7 @@ enum liveness suspicions_presence(const struct member_ctx *ctx, const struct uid
 
 	if (member && !member->suspicion && !replaced)
 		return LIVENESS_ALIVE;
-	if (row && row->node_ref[0] && k8s_list_held(ctx->node) && !k8s_lists(ctx->node, row->name))
+	if (k8s_lacks_member(ctx->node, uid))
 		return LIVENESS_REMOVED;
 	if (replaced)
 		return LIVENESS_OFF;

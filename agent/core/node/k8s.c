@@ -263,6 +263,14 @@ bool k8s_lists(const struct node_ctx *ctx, const char *node)
 	return find_listed(&ctx->k8s.whole, key_of(node)) != NULL;
 }
 
+bool k8s_lacks_member(const struct node_ctx *ctx, const struct uid *uid)
+{
+	const struct peer_row *row = ledger_member(&ctx->view, uid);
+
+	return row && row->node_ref[0] && !uid_eq(uid, &ctx->settings.uid) && k8s_list_held(ctx) &&
+	       !k8s_lists(ctx, row->name);
+}
+
 struct ip k8s_ip_of(const struct node_ctx *ctx, const char *node)
 {
 	const struct k8s_entry *place = find_listed(&ctx->k8s.whole, key_of(node));

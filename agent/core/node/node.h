@@ -92,6 +92,8 @@ uint64_t k8s_question_id(struct node_ctx *ctx);
 const char *k8s_node_ref(const struct node_ctx *ctx);
 /* Returns true if `node` is the name of a Kubernetes Node other than our own. */
 bool k8s_lists(const struct node_ctx *ctx, const char *node);
+/* Whether the ledger still has this member, although its Node was deleted or reinstalled. */
+bool k8s_lacks_member(const struct node_ctx *ctx, const struct uid *uid);
 /* Returns the time since the last update from weft-kube or, if there was none, since the agent
  * started. */
 int64_t k8s_silent_ms(const struct node_ctx *ctx);

@@ -25,7 +25,6 @@ struct node_routes {
 	struct want_nodes want;
 	struct instant review_at;
 	/* Our part of the member record, as last announced. */
-	struct ip own_ip;
 	size_t n_unreached;
 	struct unreached unreached[UNREACHED_MAX];
 };

@@ -34,6 +34,12 @@ static uint32_t address_of(const struct access_ctx *ctx, const struct member *me
 
 /* ---- which Nodes need a route */
 
+/* The ledger keeps a reinstalled or deleted Node for minutes, while its address has a new owner. */
+static bool is_removed(const struct access_ctx *ctx, const struct member *member)
+{
+	return k8s_lacks_member(ctx->node, &member->uid);
+}
+
 /* Whether the Node's address can be reached without Weft, as within one home or over a VPN. The
  * probes of the direct path tell, unless the Node has another address than the one that they test.
  * Until they have a result, two nodes behind NAT count as near, so that no LAN loses its traffic.
@@ -63,7 +69,8 @@ static bool find_route(const struct access_ctx *ctx, const struct member *member
 	struct member_body body;
 	struct ip address;
 
-	if (!row || !*row->node_ref || uid_eq(&member->uid, &ctx->settings->uid))
+	if (!row || !*row->node_ref || uid_eq(&member->uid, &ctx->settings->uid) ||
+	    is_removed(ctx, member))
 		return false;
 	gossip_body(ctx->route->member, member, &body);
 	address = ip_from4(address_in(&body));
@@ -121,7 +128,8 @@ static bool has_twin(const struct access_ctx *ctx, struct review *review, uint32
 	if (!review->addresses) {
 		review->addresses = xcalloc(members->n, sizeof(*review->addresses));
 		for (size_t i = 0; i < members->n; i++)
-			review->addresses[i] = address_of(ctx, members->slots[i]);
+			if (!is_removed(ctx, members->slots[i]))
+				review->addresses[i] = address_of(ctx, members->slots[i]);
 	}
 	for (size_t i = 0; i < members->n; i++)
 		n += review->addresses[i] == address;
@@ -184,15 +192,27 @@ static struct ip find_own_ip(const struct access_ctx *ctx)
 	return own.len == 4 && ip_is_private(&own) && !ip_eq(&own, &known) ? own : (struct ip){ 0 };
 }
 
+/* Any change of our record samples the address anew, so only the record can tell what was sent. */
+static bool has_announced_address(const struct access_ctx *ctx)
+{
+	const struct member *self =
+		members_by_uid(&ctx->route->member->members, &ctx->settings->uid);
+	struct ip own = find_own_ip(ctx);
+	struct member_body body;
+
+	if (!self)
+		return true;
+	gossip_body(ctx->route->member, self, &body);
+	return ip_eq(&own, &body.node_ip);
+}
+
 static void announce(struct access_ctx *ctx, const struct review *review)
 {
 	struct node_routes *nodes = &ctx->nodes;
-	struct ip own = find_own_ip(ctx);
 
-	if (ip_eq(&own, &nodes->own_ip) &&
+	if (has_announced_address(ctx) &&
 	    memcmp(review->unreached, nodes->unreached, sizeof(nodes->unreached)) == 0)
 		return;
-	nodes->own_ip = own;
 	nodes->n_unreached = review->n_unreached;
 	memcpy(nodes->unreached, review->unreached, sizeof(nodes->unreached));
 	gossip_self_changed(ctx->route->member);

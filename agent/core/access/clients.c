@@ -185,7 +185,7 @@ static struct want_client want_client(struct access_ctx *ctx, const struct acces
 
 	memcpy(want.host_if, pod->host_if, sizeof(want.host_if));
 	FOR_EACH_ENTRY (entry, config) {
-		if (entry->kind == ACCESS_ROUTE && scope_may_use(entry, pod->identity))
+		if (entry->kind == ACCESS_ROUTE && entries_share_scope(entry, client))
 			routes[want.n_routes++] = entry->route.prefix;
 		if (entry->kind == ACCESS_HOST && entries_share_scope(entry, client))
 			want.n_routes += list_host(ctx, &entry->nodes[0], routes + want.n_routes);
@@ -261,7 +261,7 @@ void clients_describe(struct access_ctx *ctx, struct query_facts *ret)
 
 static bool is_pod_of(struct access_ctx *ctx, const struct access_entry *scopes, struct ip ip)
 {
-	return scope_may_use(scopes, acl_identity_at(ctx->policy->policies, ip_to4(&ip)));
+	return scope_may_use(ctx, scopes, ip_to4(&ip));
 }
 
 bool clients_refuse_inbound(struct access_ctx *ctx, const struct flow *flow)

@@ -43,7 +43,7 @@ const struct peer_row *hosts_closed_to(struct access_ctx *ctx, const struct flow
 	    !needs_route(ctx, flow, from, owner))
 		return NULL;
 	entry = hosts_entry(ctx, owner);
-	if (entry && scope_may_use(entry, acl_identity_at(ctx->policy->policies, from)))
+	if (entry && scope_may_use(ctx, entry, from))
 		return NULL;
 	return host;
 }

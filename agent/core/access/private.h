@@ -14,8 +14,8 @@ enum { ACCESS_PAUSE_MS = 100 };
 /* Whether the pod itself is in the scope. Each of a container's interfaces is a separate pod, and
  * unlike scope_has_container(), this ignores the networks of the other interfaces. */
 bool scope_has_interface(const char *scope, const struct held_identity *identity);
-/* Whether the pod may use a route or an open host. Its identity may be unknown (NULL). */
-bool scope_may_use(const struct access_entry *route, const struct held_identity *identity);
+/* Whether the pod at this address may use a route, an exit or an open host. */
+bool scope_may_use(const struct access_ctx *ctx, const struct access_entry *route, uint32_t ip);
 /* These list the pods that may, of this node or of all. */
 struct address_list scope_list_local(struct access_ctx *ctx, const struct access_entry *route);
 struct address_list scope_list_cluster(struct access_ctx *ctx, const struct access_entry *route);

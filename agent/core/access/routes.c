@@ -178,7 +178,7 @@ const struct access_entry *routes_of_flow(const struct access_ctx *ctx, const st
 
 	FOR_EACH_ENTRY (entry, &ctx->view->config)
 		if (leads_to(ctx, entry, &flow->to, is_client) &&
-		    scope_may_use(entry, acl_identity_at(ctx->policy->policies, ip_to4(&from))))
+		    scope_may_use(ctx, entry, ip_to4(&from)))
 			return entry;
 	return NULL;
 }

@@ -30,10 +30,23 @@ bool scope_has_container(const char *scopes, const struct held_identity *identit
 	return false;
 }
 
-bool scope_may_use(const struct access_entry *route, const struct held_identity *identity)
+/* A client's labels have only the first of its namespaces, so we ask its entry. */
+static bool pod_may_use(const struct access_ctx *ctx, const struct access_entry *route, uint32_t ip,
+			const struct held_identity *identity)
 {
-	return identity && !identity_label(identity, LABEL_INTERNAL) &&
-	       scope_has_container(route->scopes, identity);
+	const struct access_entry *client;
+
+	if (!identity || identity_label(identity, LABEL_INTERNAL))
+		return false;
+	if (!identity_label(identity, LABEL_CLIENT))
+		return scope_has_container(route->scopes, identity);
+	client = entries_client_at(&ctx->view->config, ip);
+	return client && entries_share_scope(route, client);
+}
+
+bool scope_may_use(const struct access_ctx *ctx, const struct access_entry *route, uint32_t ip)
+{
+	return pod_may_use(ctx, route, ip, acl_identity_at(ctx->policy->policies, ip));
 }
 
 struct address_list scope_list_local(struct access_ctx *ctx, const struct access_entry *route)
@@ -42,7 +55,8 @@ struct address_list scope_list_local(struct access_ctx *ctx, const struct access
 	struct scope_addresses found = { 0 };
 
 	for (size_t i = 0; i < local->n; i++)
-		if (scope_may_use(route, scope_identity_of(ctx, local->items[i])))
+		if (pod_may_use(ctx, route, local->items[i]->ip,
+				scope_identity_of(ctx, local->items[i])))
 			*VEC_PUSH(found.items, found.n, found.cap) = local->items[i]->ip;
 	return scope_finish_list(&found, &ctx->arena);
 }
@@ -52,7 +66,7 @@ struct address_list scope_list_cluster(struct access_ctx *ctx, const struct acce
 	struct scope_addresses found = { 0 };
 
 	for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);)
-		if (scope_may_use(route, pod.identity))
+		if (pod_may_use(ctx, route, pod.ip, pod.identity))
 			*VEC_PUSH(found.items, found.n, found.cap) = pod.ip;
 	return scope_finish_list(&found, &ctx->arena);
 }

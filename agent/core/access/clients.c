@@ -9,6 +9,7 @@
 #include <sodium/crypto_scalarmult.h>
 
 #include "base/siphash.h"
+#include "core/api/mutants.h"
 #include "core/api/query_result.h"
 
 #define CLIENT_IFNAME "wg"
@@ -185,9 +186,11 @@ static struct want_client want_client(struct access_ctx *ctx, const struct acces
 
 	memcpy(want.host_if, pod->host_if, sizeof(want.host_if));
 	FOR_EACH_ENTRY (entry, config) {
-		if (entry->kind == ACCESS_ROUTE && entries_share_scope(entry, client))
+		if (entry->kind == ACCESS_ROUTE &&
+		    GUARD(client_route_in_scope, entries_share_scope(entry, client)))
 			routes[want.n_routes++] = entry->route.prefix;
-		if (entry->kind == ACCESS_HOST && entries_share_scope(entry, client))
+		if (entry->kind == ACCESS_HOST &&
+		    GUARD(client_host_in_scope, entries_share_scope(entry, client)))
 			want.n_routes += list_host(ctx, &entry->nodes[0], routes + want.n_routes);
 	}
 	if (ctx->settings->k8s)
@@ -198,8 +201,10 @@ static struct want_client want_client(struct access_ctx *ctx, const struct acces
 /* Other pods of that namespace may forward port 53 to any Service, as k3s's load balancer does. */
 static bool is_cluster_dns(const struct held_identity *identity)
 {
-	return identity && scope_has_interface(SCOPE_NAMESPACE "kube-system", identity) &&
-	       strstr(identity_label(identity, "k8s-app") ?: "", "dns");
+	return identity &&
+	       GUARD(dns_in_kube_system,
+		     scope_has_interface(SCOPE_NAMESPACE "kube-system", identity)) &&
+	       GUARD(dns_by_label, strstr(identity_label(identity, "k8s-app") ?: "", "dns"));
 }
 
 static struct address_list list_cluster_dns(struct access_ctx *ctx)

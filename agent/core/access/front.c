@@ -8,9 +8,11 @@
  */
 #include "core/access/private.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "core/api/mutants.h"
 
 /* ---- what counts as the internet */
 
@@ -39,13 +41,13 @@ static struct prefix_list list_inside(const struct access_ctx *ctx, struct arena
 	struct prefix range = ctx->settings->range;
 
 	for (size_t i = 0; i < ARRAY_SIZE(special); i++)
-		add_inside(&list, items, special[i]);
-	add_inside(&list, items, ip_prefix_from4(range));
+		STEP(special_is_inside, add_inside(&list, items, special[i]));
+	STEP(range_is_inside, add_inside(&list, items, ip_prefix_from4(range)));
 	if (!prefix48_is_none(ctx->ipam->ipv6.prefix))
 		add_inside(&list, items, ip6_of_blocks(ctx->ipam->ipv6.prefix, range, range));
 	FOR_EACH_ENTRY (entry, config)
 		if (entry->kind == ACCESS_ROUTE)
-			add_inside(&list, items, entry->route.prefix);
+			STEP(routes_are_inside, add_inside(&list, items, entry->route.prefix));
 	return list;
 }
 
@@ -184,6 +186,9 @@ void front_want(struct access_ctx *ctx)
 		return;
 	want->is_listed = entry && access_has_node(entry, &ctx->settings->uid);
 	want->node = ctx->front.chosen;
+	assert(want->node.state != GATEWAY_HERE || want->is_listed);
+	/* WireGuard and the rules must mean the same by the internet. */
+	assert(!entry || ctx->front.version == ctx->view->config.changed);
 	want->inside = list_inside(ctx, &ctx->arena);
 	if (!node_is_behind_nat(ctx->node))
 		want->public_ip = ctx->node->underlay.advertised.len
@@ -191,6 +196,6 @@ void front_want(struct access_ctx *ctx)
 					  : ctx->node->known_at.outer;
 	if (exit && want->node.state != GATEWAY_HERE)
 		want->senders = scope_list_local(ctx, exit);
-	if (exit && want->is_listed)
+	if (exit && GUARD(only_front_lets_out, want->is_listed))
 		want->leavers = scope_list_cluster(ctx, exit);
 }

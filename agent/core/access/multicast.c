@@ -8,6 +8,8 @@
 
 #include <stdlib.h>
 
+#include "core/api/mutants.h"
+
 /* A pod's IGMP leave message may be lost, so a membership also expires if the pod misses three of
  * the IGMP queries that we send every 10 s. PORT_DISTANCE is the offset of the multicast tunnel's
  * UDP port from the main VXLAN port. */
@@ -28,7 +30,7 @@ static const struct access_entry *scope_of(const struct access_ctx *ctx,
 {
 	const struct access_entry *found = NULL;
 
-	if (!identity || identity_label(identity, LABEL_CLIENT))
+	if (!identity || RULE(clients_hear_no_groups, identity_label(identity, LABEL_CLIENT)))
 		return NULL;
 	FOR_EACH_ENTRY (entry, &ctx->view->config)
 		if (entry->kind == ACCESS_MULTICAST &&

@@ -9,9 +9,11 @@
  */
 #include "core/access/private.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "base/xalloc.h"
+#include "core/api/mutants.h"
 
 enum {
 	REVIEW_MS = 1000,
@@ -37,7 +39,7 @@ static uint32_t address_of(const struct access_ctx *ctx, const struct member *me
 /* The ledger keeps a reinstalled or deleted Node for minutes, while its address has a new owner. */
 static bool is_removed(const struct access_ctx *ctx, const struct member *member)
 {
-	return k8s_lacks_member(ctx->node, &member->uid);
+	return RULE(removed_node_has_no_address, k8s_lacks_member(ctx->node, &member->uid));
 }
 
 /* Whether the Node's address can be reached without Weft, as within one home or over a VPN. The
@@ -76,9 +78,10 @@ static bool find_route(const struct access_ctx *ctx, const struct member *member
 	address = ip_from4(address_in(&body));
 	*ret = (struct want_gateway){ ip_prefix_of_host(address), GATEWAY_ELSEWHERE,
 				      flow_node_address(ctx->policy, &member->uid) };
-	return ret->ip && ip_is_private(&address) &&
-	       !ip_prefix_has(ctx->node->k8s.services.v4, &address) &&
-	       !prefix_has(ctx->settings->range, ip_to4(&address)) && !is_near(ctx, member, &body);
+	return ret->ip && GUARD(node_is_private, ip_is_private(&address)) &&
+	       GUARD(node_spares_services, !ip_prefix_has(ctx->node->k8s.services.v4, &address)) &&
+	       GUARD(node_spares_range, !prefix_has(ctx->settings->range, ip_to4(&address))) &&
+	       GUARD(node_is_far, !is_near(ctx, member, &body));
 }
 
 /* ---- which addresses mean something else */
@@ -155,17 +158,18 @@ static void review_member(const struct access_ctx *ctx, struct review *review,
 	if (review->n == NODE_ROUTES_MAX || !find_route(ctx, member, &route))
 		return;
 	address = ip_to4(&route.prefix.ip);
-	if (has_twin(ctx, review, address))
+	if (RULE(node_has_no_twin, has_twin(ctx, review, address)))
 		return add_unreached(review, route.ip, NODE_IS_TWIN);
-	if (is_in_foreign_route(ctx, member, &route.prefix.ip))
+	if (RULE(node_spares_routes, is_in_foreign_route(ctx, member, &route.prefix.ip)))
 		return add_unreached(review, route.ip, NODE_IN_ROUTE);
-	if (is_in_cloud_network(ctx, address))
+	if (RULE(node_spares_cloud, is_in_cloud_network(ctx, address)))
 		return add_unreached(review, route.ip, NODE_IN_OWN_LAN);
-	if (is_shadowed(ctx, address)) {
+	if (RULE(node_spares_lan, is_shadowed(ctx, address))) {
 		add_unreached(review, route.ip, NODE_IN_OWN_LAN);
 		route.state = GATEWAY_NONE;
 	}
 	at = VEC_LOWER_BOUND(review->n, i, ip_to4(&review->routes[i].prefix.ip) < address);
+	assert(at == review->n || ip_to4(&review->routes[at].prefix.ip) > address);
 	*VEC_INSERT(review->routes, review->n, review->cap, at) = route;
 }
 

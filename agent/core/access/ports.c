@@ -3,11 +3,13 @@
  * visitors there. Every node needs its own, to admit those visitors. */
 #include "core/access/private.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "base/array.h"
 #include "base/siphash.h"
 #include "base/text.h"
+#include "core/api/mutants.h"
 #include "core/api/query_result.h"
 
 /* ---- which pods are targets */
@@ -23,7 +25,7 @@ static bool has_labels(const struct held_identity *identity, const char *selecto
 		if (*value)
 			*value++ = '\0';
 		found = identity_label(identity, term);
-		if (!found || strcmp(found, value) != 0)
+		if (RULE(target_has_labels, !found || strcmp(found, value) != 0))
 			return false;
 	}
 	return true;
@@ -34,7 +36,8 @@ bool ports_is_target(const struct access_entry *entry, const struct named_pod *p
 {
 	char label[sizeof(LABEL_NAME) + NAME_LEN_MAX] = LABEL_NAME;
 
-	if (pod->address != pod->ip || !scope_has_container(entry->scopes, pod->identity))
+	if (RULE(target_sends_here, pod->address != pod->ip) ||
+	    RULE(target_in_scope, !scope_has_container(entry->scopes, pod->identity)))
 		return false;
 	if (strchr(entry->ports.target, '='))
 		return has_labels(pod->identity, entry->ports.target);
@@ -123,18 +126,19 @@ static void list_targets(struct access_ctx *ctx, const struct access_entry *entr
 	for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);) {
 		enum node_health health;
 
-		if (!ports_is_target(entry, &pod) || front_lacks_route(pod.identity))
+		if (!ports_is_target(entry, &pod) ||
+		    RULE(target_can_answer, front_lacks_route(pod.identity)))
 			continue;
-		if (uid_eq(pod.node, &ctx->settings->uid))
+		if (GUARD(admits_own_targets, uid_eq(pod.node, &ctx->settings->uid)))
 			add_address(&local, pod.ip);
-		if (!ctx->want.front.is_listed)
+		if (RULE(only_front_forwards, !ctx->want.front.is_listed))
 			continue;
 		watch_node(ctx, pod.node);
 		health = health_of(ctx, pod.node);
 		add_address(&all, pod.ip);
 		if (health > NODE_HEALTH_DEAD)
 			add_address(&up, pod.ip);
-		if (identity_label(pod.identity, LABEL_UNREADY))
+		if (RULE(target_is_ready, identity_label(pod.identity, LABEL_UNREADY)))
 			continue;
 		if (health > best) {
 			best = health;
@@ -159,6 +163,7 @@ static void list_reserved(struct access_ctx *ctx, struct want_front *want)
 	size_t n = ARRAY_SIZE(own);
 	struct host_port *all;
 
+	assert(ctx->want.hub.port && ctx->want.multicast_port); /* see private.h */
 	for (size_t i = 0; i < pods->n; i++)
 		n += pods->items[i]->caps.n_ports;
 	want->reserved = all = arena_array(&ctx->arena, n, sizeof(*all));
@@ -220,6 +225,9 @@ void ports_want(struct access_ctx *ctx)
 		want->n_ports = entry->ports.n;
 		memcpy(want->ports, entry->ports.ranges, sizeof(want->ports));
 		list_targets(ctx, entry, want);
+		/* Or the front node would cut each new connection as soon as it was made. */
+		for (size_t i = 0; i < want->chosen.n; i++)
+			assert(address_list_has(want->kept, want->chosen.items[i]));
 		has_targets |= want->local.n > 0;
 	}
 	if (has_targets != ctx->route->forwarding.has_targets)

@@ -3,9 +3,11 @@
  * that may use the route. */
 #include "core/access/private.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "base/xalloc.h"
+#include "core/api/mutants.h"
 
 enum {
 	/* The time that probes need after startup to show which gateways answer. */
@@ -65,7 +67,7 @@ const struct uid *routes_gateway(const struct access_ctx *ctx, const struct acce
 
 	if (entries_uses_front(route))
 		return front_node(ctx);
-	if (access_has_node(route, from))
+	if (RULE(gateway_uses_itself, access_has_node(route, from)))
 		return from;
 	for (size_t i = 0; i < route->n_nodes; i++) {
 		enum node_health health = routes_health_of(ctx, &route->nodes[i]);
@@ -143,6 +145,7 @@ bool routes_run(struct access_ctx *ctx)
 			continue;
 		if (!ctx->gateways)
 			ctx->gateways = xcalloc(ACCESS_ENTRIES_MAX, sizeof(*ctx->gateways));
+		assert(n < ACCESS_ENTRIES_MAX);
 		watch_gateways(ctx, entry, n);
 		now = choose_gateway(ctx, entry);
 		was = &ctx->gateways[n++];
@@ -198,6 +201,8 @@ void routes_want(struct access_ctx *ctx)
 
 	FOR_EACH_ENTRY (entry, config)
 		if (entry->kind == ACCESS_ROUTE) {
+			/* Or the pods would get another route than theirs. */
+			assert(ip_prefix_eq(ctx->gateways[n].prefix, entry->route.prefix));
 			routes[n] = (struct want_access_route){ ctx->gateways[n],
 								list_pods(ctx, entry) };
 			n++;

@@ -5,6 +5,8 @@
 
 #include <stdlib.h>
 
+#include "core/api/mutants.h"
+
 bool scope_has_interface(const char *scope, const struct held_identity *identity)
 {
 	const char *network = identity_label(identity, LABEL_NETWORK);
@@ -36,12 +38,12 @@ static bool pod_may_use(const struct access_ctx *ctx, const struct access_entry 
 {
 	const struct access_entry *client;
 
-	if (!identity || identity_label(identity, LABEL_INTERNAL))
+	if (!identity || RULE(internal_stays_inside, identity_label(identity, LABEL_INTERNAL)))
 		return false;
 	if (!identity_label(identity, LABEL_CLIENT))
-		return scope_has_container(route->scopes, identity);
+		return GUARD(user_in_scope, scope_has_container(route->scopes, identity));
 	client = entries_client_at(&ctx->view->config, ip);
-	return client && entries_share_scope(route, client);
+	return client && GUARD(client_in_scope, entries_share_scope(route, client));
 }
 
 bool scope_may_use(const struct access_ctx *ctx, const struct access_entry *route, uint32_t ip)

@@ -44,6 +44,23 @@ SIMULATED = {
     "first_policy_waits": "the-first-policy",
     "first_policy_refuses": "the-first-policy",
     "slice_own_block": "a-word-for-a-foreign-pod",
+    **dict.fromkeys((
+        "client_route_in_scope", "client_host_in_scope", "special_is_inside", "range_is_inside",
+        "routes_are_inside", "only_front_lets_out", "clients_hear_no_groups", "target_has_labels",
+        "target_sends_here", "target_in_scope", "target_can_answer", "admits_own_targets",
+        "only_front_forwards", "gateway_uses_itself", "internal_stays_inside", "user_in_scope",
+        "client_in_scope",
+    ), "access-containers"),
+    **dict.fromkeys((
+        "dns_in_kube_system", "dns_by_label", "target_is_ready",
+    ), "access-kubernetes"),
+    **dict.fromkeys((
+        "removed_node_has_no_address", "node_is_private", "node_spares_services",
+        "node_spares_range", "node_is_far", "node_has_no_twin", "node_spares_routes",
+        "node_spares_cloud", "node_spares_lan",
+    ), "access-nodes"),
+    "homes_seek_public_node": "lines-cloud-moves",
+    "gone_home_is_suspected": "lines-home-deleted",
 }
 
 

@@ -11,6 +11,7 @@
 #include "core/private.h"
 #include "node.h"
 #include "tenants.h"
+#include "traits.h"
 #include "wire/peer/peer.h"
 
 enum { TICK_MS = 1000, LATE_MS = 3 * CALL_TIMEOUT_MS };
@@ -112,6 +113,14 @@ static void tell_objects(struct k8s_news *news, bool lacks_them)
 	news->lists = lists;
 }
 
+bool api_is_ready(const struct world *world, const struct node *node, const char *container_id)
+{
+	uint32_t phase =
+		traits_of(world, container_id).phase + world->api->nodes[node->index].phase;
+
+	return !world->climate.shared || phase % 4 != 3;
+}
+
 static void list_pods(const struct world *world, struct node *node, struct arena *arena,
 		      struct k8s_news *news)
 {
@@ -120,15 +129,17 @@ static void list_pods(const struct world *world, struct node *node, struct arena
 
 	for (size_t i = 0; i < node->kernel.n_ends; i++) {
 		struct kernel_end *end = &node->kernel.ends[i];
-		struct pod_identity identity = { work_namespace(world, end->seen.container_id) };
+		const char *id = end->seen.container_id;
+		const struct pod_identity *identity = traits_identity(world, id, arena);
 
 		end->is_listed = true;
 		pods[list.n++] = (struct object){
 			.type = OBJECT_POD,
-			.ns = identity.ns,
-			.name = arena_printf(arena, "%.8s", end->seen.container_id),
+			.ns = identity->ns,
+			.name = arena_strdup(arena, traits_of(world, id).name),
 			.pod = { .uid = "",
-				 .identity = arena_memdup(arena, &identity, sizeof(identity)) },
+				 .identity = identity,
+				 .is_unready = !api_is_ready(world, node, id) },
 		};
 	}
 	news->lists = arena_memdup(arena, &list, sizeof(list));
@@ -149,6 +160,11 @@ static void tell_agent(struct world *world, struct node *node, bool with_pods)
 
 	arena_init(&arena, ARENA_UNLIMITED);
 	review_nodes(world);
+	news.host_ip = ip_from4_or_none(own->own_ip);
+	if (world->climate.labels)
+		news.services.v4 = ip_prefix_from4(API_SERVICES);
+	if (world->climate.homes)
+		news.role = node->home.number ? ROLE_WORKER : ROLE_CONTROL_PLANE;
 	if (!reaches_api(world, node))
 		snprintf(news.trouble, sizeof(news.trouble), "the API server is away");
 	else if (own->list != world->api->list && !own->list_is_stuck)
@@ -168,6 +184,14 @@ void api_list_pods(struct world *world)
 {
 	for (uint32_t i = 0; i < world->n_nodes; i++)
 		tell_agent(world, &world->nodes[i], true);
+}
+
+void api_change_readiness(struct world *world, struct node *node, const struct step *step)
+{
+	(void)step;
+	world->api->nodes[node->index].phase++;
+	if (world->climate.shared && node_is_awake(world, node) && reaches_api(world, node))
+		tell_agent(world, node, true);
 }
 
 static void tell_later(struct world *world, const struct node *node, int64_t ms, bool repeat)

@@ -9,7 +9,9 @@
 #include "core/ledger/ledger.h"
 #include "world.h"
 
-#define API_CLIENT UINT32_MAX /* weft-kube at the local socket */
+#define API_CLIENT   UINT32_MAX /* weft-kube at the local socket */
+
+#define API_SERVICES ((struct prefix){ 0x0a600000, 12 }) /* 10.96.0.0 */
 
 enum { RESTORE_MS = 120000 }; /* the nodes search so long for what the store has lost */
 
@@ -33,7 +35,9 @@ struct api_node {
 	bool fooled;                 /* every answer says that it has the Lease */
 	char name[NAME_LEN_MAX + 1]; /* as listed; empty: it is not */
 	uint32_t ip, n_replaced;
-	uint64_t list; /* that its agent holds */
+	uint32_t own_ip; /* the address that its kubelet has chosen; 0: the underlay's */
+	uint32_t phase;  /* see api_is_ready() */
+	uint64_t list;   /* that its agent holds */
 	size_t n_findings;
 	struct k8s_result findings[QUESTIONS_MAX];
 };
@@ -59,6 +63,9 @@ void api_agent_started(struct world *world, const struct node *node);
 /* weft-kube has news, and does not wait for its tick. */
 /* Tells each agent the labels of the pods that run on its node now. */
 void api_list_pods(struct world *world);
+/* One pod in four is not ready. The verb makes it another quarter of the node's pods. */
+bool api_is_ready(const struct world *world, const struct node *node, const char *container_id);
+void api_change_readiness(struct world *world, struct node *node, const struct step *step);
 void api_tell_once(struct world *world, const struct node *node, int64_t ms);
 void api_call(struct world *world, const struct node *node, const struct store_call *call);
 void api_answered(struct world *world, const struct node *node,

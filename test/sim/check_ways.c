@@ -42,6 +42,14 @@ static bool *tunnel_ends(const struct dataplane *kernel)
 	return ends;
 }
 
+/* A record that names our own address, as that of a copy on this machine does, tells us none. */
+static bool knows_address(const struct node *node, const struct peer_row *peer)
+{
+	struct ip ip = members_underlay_ip(core_inspect_members(node->core), &peer->uid);
+
+	return ip.len > 0 && ip_to4(&ip) != node->ip;
+}
+
 static void check_route(struct world *world, const struct node *node,
 			const struct want_route *route)
 {
@@ -53,7 +61,7 @@ static void check_route(struct world *world, const struct node *node,
 	char ip[16];
 
 	/* Without the peer's address a route cannot be split, so it stays for its other blocks. */
-	if (peer && !members_underlay_ip(core_inspect_members(node->core), &peer->uid).len)
+	if (peer && !knows_address(node, peer))
 		for (uint32_t i = first; i < first + n; i++)
 			if (ledger_owns(view, &peer->uid, i))
 				return;

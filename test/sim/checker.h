@@ -29,7 +29,7 @@
  *   quiet who has nothing to say hardly dials or sends (told in stories)
  *
  * reach.h has the rules for running pods, and price.h the only exceptions to those and to V1 to V3.
- * access.h has those for clients, routes and multicast, and recordings.h those for flows.
+ * access.h has those for who may reach whom, and recordings.h those for flows.
  */
 #include "chosen.h"
 #include "core/api/action.h"

@@ -29,8 +29,8 @@ struct fault {
 void request_one_address(struct world *world, struct node *node, const struct step *step);
 void double_range(struct world *world, struct node *node, const struct step *step);
 
-/* Both end with an empty row. The features are the verbs for clients, routes, multicast and flows.
- * They break nothing, so none of them has to be healed. */
+/* Both end with an empty row. The features are the verbs of access.h and those for flows. They
+ * break nothing, so none of them has to be healed. */
 extern const struct fault faults[], features[];
 
 void faults_strike(struct world *world, const struct step *step);

@@ -4,10 +4,12 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "api.h"
 #include "base/array.h"
 #include "core/private.h"
 #include "datagrams.h"
 #include "network.h"
+#include "random.h"
 #include "script.h"
 #include "traffic.h"
 #include "wireguard.h"
@@ -267,6 +269,45 @@ static void tell_boots(struct world *world)
 	}
 }
 
+/* ---- in Kubernetes, where the public nodes are the control plane */
+
+static void begin_kubernetes(struct world *world, uint32_t n_homes)
+{
+	world->climate.shared = world->climate.relays = 1;
+	world->climate.homes = n_homes;
+	homes_begin(world);
+	start_all(world);
+	pass(world, MINUTE_MS);
+}
+
+/* Connected to each other in the tunnel, the homes no longer feel alone. */
+static void tell_cloud_moves(struct world *world)
+{
+	begin_kubernetes(world, 4);
+	host_off(world, 1);
+	pass(world, MINUTE_MS);
+	node_move(world, nth(world, 1), nth(world, 1)->ip + 256);
+	host_on(world, 1);
+	pass(world, MINUTE_MS);
+	expect_agreement(world);
+}
+
+/* No agent that runs has ever had a connection to n3, and none can dial it. */
+static void tell_home_deleted(struct world *world)
+{
+	begin_kubernetes(world, 1);
+	host_off(world, 3);
+	for (uint32_t n = 1; n <= 2; n++, pass(world, 500)) {
+		node_kill(world, nth(world, n), "killed");
+		start(world, n);
+	}
+	world->api->nodes[2].deleted = nth(world, 3)->price.forgotten = true;
+	pass(world, 2 * MINUTE_MS);
+	expect(world,
+	       members_by_uid(&nth(world, 1)->core->member.members, &nth(world, 3)->uid)->suspicion,
+	       "the deleted Node counts as alive");
+}
+
 const struct story home_stories[] = {
 	{ "lines", "which kinds of homes are direct", 8, tell_kinds },
 	{ "lines-nights", "homes get new addresses, and are direct again", 5, tell_nights },
@@ -276,6 +317,9 @@ const struct story home_stories[] = {
 	  tell_fragments },
 	{ "lines-no-public-node", "homes with a direct path go on", 3, tell_no_public_node },
 	{ "lines-boots", "a home that boots dials no overlay address too early", 3, tell_boots },
+	{ "lines-cloud-moves", "homes find the control plane at its new address", 5,
+	  tell_cloud_moves },
+	{ "lines-home-deleted", "a deleted Node behind NAT is suspected", 3, tell_home_deleted },
 	{ "rest", "an idle home is quiet, until a pod or a person wakes it", 3, tell_quiet },
 	{ "rest-first-connection", "the direct path has died meanwhile", 3, tell_first_connection },
 	{ "rest-unasked", "a cut is named within a minute", 3, tell_unasked },

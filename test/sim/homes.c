@@ -4,8 +4,22 @@
 #include "lib/defaults.h"
 #include "network.h"
 #include "node.h"
+#include "wireguard.h"
 
 enum { MAPPING_MS = 30000, WG_HEADERS = 60, IPV6_EXTRA = 20, ETHERNET_HEADER = 14 };
+
+void homes_begin(struct world *world)
+{
+	if (!world->wireguard)
+		wireguard_begin(world);
+	for (uint32_t i = 0; i < world->climate.homes && i + 1 < world->n_nodes; i++)
+		world->nodes[world->n_nodes - 1 - i].home.number = (uint8_t)(1 + i % 2);
+}
+
+bool home_lan_has(const struct node *node, uint32_t address)
+{
+	return node->home.number && prefix_has(HOME_LAN, address);
+}
 
 static uint32_t outer_ip(const struct node *node)
 {

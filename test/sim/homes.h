@@ -29,6 +29,11 @@ struct home {
 
 struct node;
 
+/* Puts the last climate.homes nodes into two homes, in turn. Call it before any agent starts. */
+void homes_begin(struct world *world);
+/* Whether the host has a route of its own to the address. All routers use one subnet. */
+#define HOME_LAN ((struct prefix){ 0xc0a80800, 24 }) /* 192.168.8.0 */
+bool home_lan_has(const struct node *node, uint32_t address);
 uint32_t home_address_seen_by(const struct node *node, const struct node *other);
 struct ip home_ipv6(const struct node *node); /* empty if it has none */
 bool home_hides(const struct node *node, const struct node *from);

@@ -453,7 +453,7 @@ void kernel_process_died(struct world *world, struct node *node)
 		end->seen.container_id[0] = end->seen.ifname[0] = '\0';
 		end->seen.ip = 0;
 	}
-	kernel->n_ops = 0;
+	kernel->n_ops = kernel->shadowed = 0;
 	kernel->pass_wanted = kernel->want_waits = kernel->want_moved = kernel->has_want = false;
 }
 

@@ -42,6 +42,7 @@ struct dataplane {
 	struct sieve sieve;
 	size_t n_clients;
 	struct wg_pk clients[KERNEL_CLIENTS_MAX]; /* those that are connected */
+	uint64_t shadowed; /* the sum of the Nodes' addresses that the agent was told of */
 	bool pass_wanted, want_waits;
 	bool agent_is_loading; /* weftd changes no route until it has read all of its files */
 	bool has_want;         /* of the running process */

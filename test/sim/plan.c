@@ -41,6 +41,8 @@ static const struct setting {
 	{ "relays", offsetof(struct plan, climate.relays), 0, 1, 0 },
 	{ "pod-slices", offsetof(struct plan, climate.pod_slices), 0, 1, 0 },
 	{ "defaults", offsetof(struct plan, climate.defaults), 0, 1, 0 },
+	{ "labels", offsetof(struct plan, climate.labels), 0, 1, 0 },
+	{ "homes", offsetof(struct plan, climate.homes), 0, PROBING_NODES_MAX, 0 },
 	{ 0 },
 };
 
@@ -110,7 +112,7 @@ static uint32_t draw_value(struct choices *choices, enum fault_value value)
 	case VALUE_PODS:
 		return below(choices, shape < 5 ? 12 : shape < 8 ? 70 : 180);
 	case VALUE_CHOICE:
-		return below(choices, 6);
+		return below(choices, 720); /* which many numbers divide */
 	case VALUE_NONE:
 		break;
 	}
@@ -195,6 +197,19 @@ static uint64_t draw_long_cut(struct plan *plan, struct choices *choices)
 	return step.at_ms + step.value;
 }
 
+static void draw_features(struct plan *plan, struct choices *choices, uint64_t seed,
+			  uint64_t end_ms)
+{
+	struct climate *climate = &plan->climate;
+
+	climate->labels = 1;
+	draw_steps(plan, choices, features, end_ms, 2000 + below(choices, 12000));
+	if (seed % 21 != 5 && seed % 21 != 9)
+		return;
+	climate->shared = climate->relays = 1;
+	climate->homes = plan->nodes - 1 - below(choices, plan->nodes / 2);
+}
+
 void plan_draw(struct plan *ret, const struct world_options *options)
 {
 	uint64_t end_ms = (uint64_t)options->minutes * 60000, at_ms = 0;
@@ -224,7 +239,7 @@ void plan_draw(struct plan *ret, const struct world_options *options)
 						     draw_value(&choices, VALUE_PODS) });
 	/* The features about double the cost of a world, so only two in seven use them. */
 	if (ret->nodes <= PROBING_NODES_MAX && (options->seed % 7 == 2 || options->seed % 7 == 5))
-		draw_steps(ret, &choices, features, end_ms, 2000 + below(&choices, 20000));
+		draw_features(ret, &choices, options->seed, end_ms);
 	choices_done(&choices);
 }
 

@@ -7,6 +7,7 @@
 #include "checker.h"
 #include "owner.h"
 #include "proto/local.pb-c.h"
+#include "traits.h"
 
 enum { POLL_MS = 250, SLICES_MS = 5000, QUERY_MS = 30000 };
 
@@ -73,20 +74,25 @@ void recordings_toggle(struct world *world, struct node *node, const struct step
 				     .set = { SETTING_FLOWS, !newest_config(world)->flows } });
 }
 
-/* Returns the address of one of the node's pods, or else of a host on the internet. */
+/* Returns the address of one of the node's pods, or else of a host on the internet. Containers are
+ * passed over, because the boundaries of their networks refuse most connections. */
 static uint32_t choose_end(struct world *world, const struct node *node, char ret_name[static 32])
 {
-	size_t n = node->kernel.n_ends;
-	const struct kernel_end *end = n ? &node->kernel.ends[world_choose(world, RNG_WORK, n)]
-					 : NULL;
+	size_t n = node->kernel.n_ends, at = world_choose(world, RNG_WORK, n);
 
-	if (!end || end->is_client || end->isolated || !kernel_has_labels(world, end)) {
-		strcpy(ret_name, "/" OUTSIDE);
-		return OUTSIDE_IP;
+	for (; at < n; at++) {
+		const struct kernel_end *end = &node->kernel.ends[at];
+		struct traits traits = traits_of(world, end->seen.container_id);
+
+		if (end->is_client || end->isolated || !kernel_has_labels(world, end))
+			break;
+		if (traits.network)
+			continue;
+		snprintf(ret_name, 32, "%s/%s", traits.ns, traits.name);
+		return end->seen.ip;
 	}
-	snprintf(ret_name, 32, "%s/%.8s", work_namespace(world, end->seen.container_id),
-		 end->seen.container_id);
-	return end->seen.ip;
+	strcpy(ret_name, "/" OUTSIDE);
+	return OUTSIDE_IP;
 }
 
 static void report_flow(struct world *world, struct node *node, struct flow flow, bool is_answered)

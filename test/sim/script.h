@@ -34,6 +34,7 @@ extern const struct story query_stories[];
 extern const struct story relay_stories[];
 extern const struct story home_stories[];
 extern const struct story twins[];
+extern const struct story access_stories[];
 
 struct node *nth(struct world *world, uint32_t n);
 void pass(struct world *world, int64_t ms);

@@ -7,6 +7,7 @@
 #include "checker.h"
 #include "node.h"
 #include "tenants.h"
+#include "traits.h"
 
 enum {
 	SHIM_REACH_MS = 10000, /* so long it looks for the agent */
@@ -90,10 +91,26 @@ static void end_shim(struct world *world, struct node *node, struct shim *shim)
 	work_shim_ended(world, node, &ended);
 }
 
+static void describe_pod(const struct world *world, struct request *request, struct arena *arena)
+{
+	struct pod_request *pod = &request->pod;
+	struct traits traits = traits_of(world, pod->container_id);
+
+	snprintf(pod->netns, sizeof(pod->netns), "/run/netns/%.*s", TRAITS_SHARED,
+		 pod->container_id);
+	if (traits.network)
+		snprintf(pod->pod, sizeof(pod->pod), "%s", traits.name);
+	else
+		snprintf(pod->pod, sizeof(pod->pod), "%s/%s", traits.ns, traits.name);
+	if (request->type == REQUEST_ADD && world->climate.labels && !world->climate.shared)
+		pod->identity = traits_identity(world, pod->container_id, arena);
+}
+
 static void ask_agent(struct world *world, struct node *node, struct shim *shim)
 {
 	struct request request = { .type = shim->type };
 	struct event event = { .type = EVENT_REQUEST, .request = &request };
+	SCOPED_ARENA(arena);
 
 	shim->client = ++node->runtime.next_client;
 	request.client = shim->client;
@@ -104,10 +121,7 @@ static void ask_agent(struct world *world, struct node *node, struct shim *shim)
 		snprintf(request.pod.container_id, sizeof(request.pod.container_id), "%s",
 			 shim->container_id);
 		snprintf(request.pod.ifname, sizeof(request.pod.ifname), "%s", shim->ifname);
-		snprintf(request.pod.netns, sizeof(request.pod.netns), "/run/netns/%.32s",
-			 shim->container_id);
-		snprintf(request.pod.pod, sizeof(request.pod.pod), "%s/%.8s",
-			 work_namespace(world, shim->container_id), shim->container_id);
+		describe_pod(world, &request, &arena);
 		if (world->tenants)
 			tenants_name_pod(world->tenants, &request.pod);
 		request.pod.number = shim->number;

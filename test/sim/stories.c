@@ -109,7 +109,7 @@ static const struct story *const tables[] = {
 	stories,      leaders,     addresses,         promises,       stores,        deletions,
 	ledger_liars, member_lies, slice_stories,     troubles,       lives,         snapshots,
 	failures,     commands,    path_stories,      policy_stories, query_stories, relay_stories,
-	home_stories, twins,       transport_stories,
+	home_stories, twins,       transport_stories, access_stories,
 };
 
 enum { N_TABLES = ARRAY_SIZE(tables), SMALL = 4, LARGE = 200 };

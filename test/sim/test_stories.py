@@ -27,6 +27,11 @@ def test_the_invariants_can_fail(sim):
     sim("--self-test")
 
 
+@pytest.mark.parametrize("story", ["access-containers", "access-kubernetes", "access-nodes"])
+def test_who_may_reach_whom(sim, story):
+    sim("--story", story)
+
+
 @pytest.mark.time_limit(900)
 @pytest.mark.parametrize("size", [
     pytest.param("small", marks=pytest.mark.ci),

@@ -47,6 +47,8 @@ struct watch { /* what is known of one node from outside */
 	bool left;      /* its row is LEFT, or was when it expired */
 	uint64_t shown; /* the view's version after the last step */
 	uint64_t digest;
+	uint64_t remembered; /* which of its pods rights_remember() saw last */
+	uint64_t judged;     /* which desired state and view A5 saw last */
 };
 
 struct checker {
@@ -55,7 +57,8 @@ struct checker {
 	struct price price;
 	struct watch *watch; /* owned; per node */
 	uint64_t steps;
-	int64_t udp_lost_ms; /* when the last fault of the probes ends at the latest */
+	int64_t udp_lost_ms;   /* when the last fault of the probes ends at the latest */
+	uint32_t *rights_ever; /* owned; for each address of the range (rights.h) */
 };
 
 static inline struct watch *watch_of(const struct world *world, const struct node *node)

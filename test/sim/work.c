@@ -10,6 +10,7 @@
 #include "checker.h"
 #include "node.h"
 #include "shim.h"
+#include "traits.h"
 
 void work_done(struct runtime *runtime)
 {
@@ -39,13 +40,6 @@ static struct sandbox *sandbox_by_container(const struct node *node, const char 
 const struct sandbox *work_find(const struct node *node, const char *container_id)
 {
 	return sandbox_by_container(node, container_id);
-}
-
-const char *work_namespace(const struct world *world, const char *container_id)
-{
-	if (world->options.story)
-		return "default";
-	return container_id[0] < '8' ? "staging" : "testing";
 }
 
 static void sandbox_remove(struct node *node, struct sandbox *sandbox)
@@ -402,6 +396,23 @@ void work_add_exact(struct world *world, struct node *node, const char *containe
 
 	sandbox->wish = ip;
 	start_add(world, node, sandbox);
+}
+
+void work_connect_networks(struct world *world, struct node *node, const struct step *step)
+{
+	size_t n = node->wants_leave || node->left ? 0 : node->runtime.n_sandboxes;
+
+	(void)step;
+	for (size_t i = 0; i < n; i += 4) {
+		const struct sandbox *first = &node->runtime.sandboxes[i];
+		char id[CONTAINER_ID_MAX + 1];
+
+		if (first->state != SANDBOX_UP || !traits_of(world, first->container_id).network)
+			continue;
+		container_id_make(world, id);
+		memcpy(id, first->container_id, TRAITS_SHARED);
+		work_add(world, node, id);
+	}
 }
 
 void work_del(struct world *world, struct node *node, const char *container_id)

@@ -68,11 +68,11 @@ void work_task(struct world *world, const struct task *task);
 
 void work_add(struct world *world, struct node *node, const char *container_id);
 void work_add_exact(struct world *world, struct node *node, const char *container_id, uint32_t ip);
+/* `docker network connect`: one running container in four gets another interface. */
+void work_connect_networks(struct world *world, struct node *node, const struct step *step);
 void work_del(struct world *world, struct node *node, const char *container_id);
 void work_ask(struct world *world, struct node *node, enum request_type type); /* STATUS, LEAVE */
 const struct sandbox *work_find(const struct node *node, const char *container_id);
-/* The pods of a random world are in two namespaces, and those of a story in the default one. */
-const char *work_namespace(const struct world *world, const char *container_id);
 /* Nothing is asked, refused or to be tried again. */
 bool work_settled(const struct node *node);
 uint32_t work_pending(const struct node *node); /* pods wanted and not up */

@@ -21,7 +21,7 @@ static size_t no_more_bytes(const struct access_entry *entry)
 static void check_exists(const struct ledger_config *config, const struct access_entry *asked,
 			 struct reply *reply)
 {
-	if (!entries_find(config, asked))
+	if (RULE(removed_entry_exists, !entries_find(config, asked)))
 		ledger_reply(reply, OUTCOME_DENIED, "there is no %s",
 			     entries_title(TEXT_BUF(ENTRY), asked));
 }

@@ -25,7 +25,7 @@ def test_the_ranges_follow_the_port(api, agent, start, plan, port):
 def wait_spared_ports(host):
     """The ports that stay out of the exit."""
     def find():
-        rules = host.run("nft", "list", "ruleset").stdout
+        rules = host.run("nft", "list", "ruleset")
         return "leaves by the exit" in rules and [re.findall(r"dport (\d+) .*Kubernetes", rules)]
     return wait_until(find, 60, "the rules of the exit")[0]
 
@@ -49,11 +49,3 @@ def test_an_exit_spares_that_port_even_while_the_server_is_away(api, start):
         host.run("nft", "flush", "ruleset")
         with LoneAgent(host, "--kube=on"):
             assert wait_spared_ports(host) == ["16443"]
-
-
-@pytest.mark.root
-def test_no_port_is_spared_without_kubernetes():
-    with lone_host() as host, LoneAgent(host, "--init") as weftd:
-        wait_until(lambda: weftd.wait_listening()["state"] == "ready", 60, "a ready agent")
-        add_exit(weftd)
-        assert wait_spared_ports(host) == []

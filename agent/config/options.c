@@ -433,8 +433,8 @@ static const struct flag all_flags[] = {
 	  .by_default = "auto" },
 	{ "lock-table", "auto|off", FLAG_EITHER(config.lock_table, "off", "auto"),
 	  "With 'auto', Weft locks its nftables table once it" NEXT_LINE
-	  "enforces a policy, so that 'nft flush ruleset'" NEXT_LINE
-	  "cannot remove it. This needs Linux 6.9 or" NEXT_LINE "later.",
+	  "enforces a policy or an exit, so that 'nft flush" NEXT_LINE
+	  "ruleset' cannot remove it. This needs Linux 6.9" NEXT_LINE "or later.",
 	  .by_default = "auto" },
 	{ "fast-path", "auto|off", FLAG_EITHER(ebpf, "off", "auto"),
 	  "With 'auto', eBPF speeds up pods' established" NEXT_LINE

@@ -48,10 +48,6 @@ bool core_has_member_at(const struct core *core, struct ip ip);
  * we have trouble reaching. The findings come back as EVENT_HOST. */
 void core_host_view(const struct core *core, struct host_view *ret);
 
-/* Returns the desired kernel state for WireGuard clients, routed subnets and multicast. Any step
- * may change it. */
-const struct want_access *core_access(const struct core *core);
-
 /* core_flows() returns the traffic that this node has recorded for `weftctl flows`, valid until the
  * next step. core_flows_version() increases with each new combination of source, destination and
  * port, which tells the daemon to save the recording soon. */

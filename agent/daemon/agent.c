@@ -85,11 +85,13 @@ static void execute(struct agent *agent, const struct action *action)
 				      action->purge_remote);
 		break;
 	case ACTION_ANSWER:
-		agent_access_follow(agent);
 		agent_ctl_answer(agent, action->answer);
 		break;
 	case ACTION_FORWARD:
 		agent_dataplane_forward(agent, action->forward);
+		break;
+	case ACTION_ACCESS:
+		agent_access_want(agent, action->access);
 		break;
 	case ACTION_FILTER:
 		agent_filter(agent, action->filter);
@@ -368,7 +370,6 @@ void agent_done(struct agent *agent)
 		tcp_free(&agent->tcp);
 	agent_reload_close(agent);
 	agent_filter_close(agent);
-	agent_access_close(agent);
 	agent_flows_close(agent);
 	agent_querier_close(agent);
 	agent_wal_close(agent);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Removes conntrack entries that have become stale because a pod's address was freed, a host port
- * was added, or the route to another node was switched to WireGuard. Finding them requires a dump
- * of the whole conntrack table, which is slow. Requests are therefore collected for a while, and a
- * worker thread handles them together.
+ * was added, a published port or an exit has changed, or the route to another node was switched to
+ * WireGuard. Finding them requires a dump of the whole conntrack table, which is slow. Requests are
+ * therefore collected for a while, and a worker thread handles them together.
  */
 #include "daemon/daemon.h"
 
@@ -30,6 +30,8 @@ struct agent_conntrack {
 	/* Routes that have just switched to WireGuard. The running dump removes the flows on them
 	 * that now need SNAT. */
 	struct conntrack_moves moves;
+	/* It is set while the dump also looks for the flows of published ports and exits. */
+	struct conntrack_judge judge;
 	/* The pod addresses that received connectionless flows, such as UDP, according to the last
 	 * dump. Between dumps, nftables rules record further such addresses. If a deleted pod on
 	 * another node is not among them, we can skip the dump. */
@@ -72,7 +74,8 @@ static void purge_run(void *arg)
 	struct agent_conntrack *purge = agent->conntrack;
 
 	(void)conntrack_purge(purge->running.n, purge->running.items, purge->running.prefix6,
-			      &purge->ports, &purge->moves, &purge->asked, &purge->err);
+			      &purge->ports, &purge->moves, purge->judge, &purge->asked,
+			      &purge->err);
 }
 
 static void purge_done(void *arg)
@@ -88,6 +91,9 @@ static void purge_done(void *arg)
 	purge->failing = purge->err.code != 0;
 	for (size_t i = 0; i < purge->running.n; i++)
 		ebpf_doubt_address(agent->ebpf_programs, purge->running.items[i].ip);
+	if (purge->judge.is_stale)
+		stale_flows_end(purge->judge.arg);
+	purge->judge = (struct conntrack_judge){ 0 };
 	port_mappings_done(&purge->ports);
 	free(purge->moves.runs);
 	purge->moves = (struct conntrack_moves){ 0 };
@@ -97,14 +103,15 @@ static void purge_done(void *arg)
 
 static bool has_work(const struct agent_conntrack *purge)
 {
-	return purge->running.n > 0 || purge->ports.n > 0 || purge->moves.n > 0;
+	return purge->running.n > 0 || purge->ports.n > 0 || purge->moves.n > 0 ||
+	       purge->judge.is_stale;
 }
 
 /* Returns true if the dump can be skipped. The deletion of a pod on another node requires one only
  * if the pod received connectionless flows. That is rare, because most pods serve only TCP. */
 static bool is_dump_needless(struct agent_conntrack *purge, struct ruleset *ruleset)
 {
-	if (purge->ports.n > 0 || purge->moves.n > 0 || purge->failing ||
+	if (purge->ports.n > 0 || purge->moves.n > 0 || purge->judge.is_stale || purge->failing ||
 	    instant_reached(loop_now(), purge->asked_until) ||
 	    purge->asked_serial != ruleset_asked_serial(ruleset) ||
 	    !ruleset_read_asked(ruleset, &purge->asked))
@@ -116,6 +123,11 @@ static bool is_dump_needless(struct agent_conntrack *purge, struct ruleset *rule
 			return false;
 	}
 	return true;
+}
+
+static struct stale_flows *stale_flows_of(struct agent *agent)
+{
+	return access_io_stale_flows(dataplane_access_io(agent->kernel));
 }
 
 static void on_purge_timer(void *arg)
@@ -134,6 +146,11 @@ static void on_purge_timer(void *arg)
 	purge->waiting = (struct agent_freed){ 0 };
 	dataplane_pop_new_ports(agent->kernel, &purge->ports);
 	dataplane_pop_moves(agent->kernel, &purge->moves);
+	if (stale_flows_are_due(stale_flows_of(agent))) {
+		purge->judge =
+			(struct conntrack_judge){ stale_flows_include, stale_flows_of(agent) };
+		stale_flows_begin(purge->judge.arg);
+	}
 	if (!has_work(purge))
 		return;
 	if (is_dump_needless(purge, ruleset)) {
@@ -176,6 +193,8 @@ void agent_conntrack_after_pass(struct agent *agent)
 {
 	if (dataplane_has_new_ports(agent->kernel) || dataplane_has_moves(agent->kernel))
 		dump_within(agent->conntrack, GATHER_MS);
+	if (stale_flows_are_due(stale_flows_of(agent)) && !has_work(agent->conntrack))
+		dump_within(agent->conntrack, 0);
 }
 
 void agent_conntrack_cancel_purge(struct agent *agent, uint32_t ip)

@@ -29,7 +29,7 @@
  *   filter.c       network policy: the rules to install, and the packets that they refuse
  *   flows.c        the recording of who talks to whom
  *   querier.c      multicast: IGMP queries and reports
- *   access.c       schedules the kernel updates of io/access
+ *   access.c       passes the desired state to io/access, and its reports back
  *   dataplane.c    schedules all other kernel updates, and attaches pods
  *   seeds.c        the first addresses to dial: --peer, and the last connections
  *   reload.c       reads the settings again on request
@@ -467,15 +467,13 @@ void agent_flows_close(struct agent *agent); /* also saves the recorded flows to
 int agent_querier_follow(struct agent *agent, struct err *err);
 void agent_querier_close(struct agent *agent);
 
-/* access.c: the kernel updates of io/access */
+/* access.c: ACTION_ACCESS and EVENT_ACCESS */
 void agent_access_open(struct agent *agent);
-void agent_access_close(struct agent *agent);
+void agent_access_want(struct agent *agent, const struct want_access *want);
+/* Returns the state of the last ACTION_ACCESS, which is empty before the first. */
+const struct want_access *agent_access_wanted(const struct agent *agent);
+/* Tells the core what the last pass has found. */
 void agent_access_turn(struct agent *agent);
-/* Writes pending changes for VPN clients, LAN routes and multicast to the kernel. Call this before
- * answering a request: the runtime starts a new pod as soon as it has our answer, and the pod must
- * have its routes by then. */
-void agent_access_follow(struct agent *agent);
-void agent_access_follow_paths(struct agent *agent);
 
 /* dataplane.c: scheduling kernel updates, and attaching pods */
 int agent_dataplane_open(struct agent *agent, struct err *err);
@@ -486,6 +484,7 @@ void agent_dataplane_audit(struct agent *agent);
 void agent_dataplane_check_underlay(struct agent *agent);
 /* Reads the kernel's counters again before a status request, at most once a second. */
 void agent_dataplane_refresh(struct agent *agent);
+void agent_dataplane_want_access(struct agent *agent, const struct want_access *want);
 void agent_dataplane_forward(struct agent *agent, const struct forward *forward);
 int agent_dataplane_check_pod(struct agent *agent, struct agent_caller caller,
 			      const struct local_request *asked, const struct attach_pod *pod,

@@ -115,7 +115,6 @@ static void run_pass(struct agent *agent)
 	audited = dataplane_pass(agent->kernel, &report);
 	if (agent->options->ebpf)
 		ebpf_prepare_devices(agent->kernel);
-	agent_access_follow_paths(agent);
 	ebpf_after_pass(agent->ebpf_programs, audited);
 	report.fast_path = agent_ebpf_path(agent);
 	report.ipvs = agent->config.k8s &&
@@ -179,10 +178,13 @@ void agent_dataplane_turn(struct agent *agent)
  * it is. */
 void agent_dataplane_refresh(struct agent *agent)
 {
-	if (!agent->config.gossip_only &&
-	    (ruleset_filter_is_due(dataplane_ruleset(agent->kernel)) ||
-	     instant_diff_ms(loop_now(), agent->dataplane->passed_at) >= FRESH_MS))
-		run_pass(agent);
+	if (agent->config.gossip_only ||
+	    (!ruleset_filter_is_due(dataplane_ruleset(agent->kernel)) &&
+	     instant_diff_ms(loop_now(), agent->dataplane->passed_at) < FRESH_MS))
+		return;
+	(void)dataplane_check_access(agent->kernel);
+	run_pass(agent);
+	agent_access_turn(agent);
 }
 
 /* Handles a change of the cluster's pod range. The underlay address must lie outside it. */
@@ -207,6 +209,12 @@ void agent_dataplane_forward(struct agent *agent, const struct forward *forward)
 		return;
 	dataplane_want(agent->kernel, forward);
 	agent_ebpf_listen(agent);
+	plan_pass(agent);
+}
+
+void agent_dataplane_want_access(struct agent *agent, const struct want_access *want)
+{
+	dataplane_want_access(agent->kernel, want);
 	plan_pass(agent);
 }
 
@@ -276,7 +284,7 @@ static void on_debounce_timer(void *arg)
 		return;
 	if (news.underlay)
 		agent_dataplane_check_underlay(agent);
-	if (news.underlay && core_access(agent->core)->n_routes > 0)
+	if (news.underlay && agent_access_wanted(agent)->n_routes > 0)
 		/* An interface has changed, and may lead to a LAN for which this node is the
 		 * gateway. Audit now, so that forwarding to it is set up. */
 		dataplane_audit(agent->kernel);
@@ -306,10 +314,12 @@ static void on_kernel_events(void *arg)
 static void on_tick_timer(void *arg)
 {
 	struct agent *agent = arg;
+	bool has_access = dataplane_check_access(agent->kernel);
 
 	loop_timer_start(&agent->dataplane->tick_timer, NFT_TICK_MS);
 	agent_filter_tick(agent);
-	if (agent->end == AGENT_RUNNING && ruleset_tick(dataplane_ruleset(agent->kernel)))
+	if (agent->end == AGENT_RUNNING &&
+	    (ruleset_tick(dataplane_ruleset(agent->kernel)) || has_access))
 		run_pass(agent);
 }
 

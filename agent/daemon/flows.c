@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Collects the data for `weftctl flows`. While recording is on, an nftables table makes the kernel
+/* Collects the data for `weftctl flows`. While recording is on, nftables rules make the kernel
  * report each new flow over NFLOG, and periodic conntrack dumps find connections that are already
  * open. Both go to the core, which keeps the recording. This file also saves the recording to
  * disk. */
@@ -12,7 +12,6 @@
 #include <unistd.h>
 
 #include "core/ledger/ledger.h"
-#include "io/flows/flows.h"
 #include "io/ruleset/ruleset.h"
 #include "wire/ctl/ctl.h"
 #include "wire/peer/peer.h"
@@ -35,12 +34,10 @@ enum {
 
 struct agent_flows {
 	uint64_t begun_in; /* the ledger version that last turned recording on or off */
-	bool is_on, listens, has_table, is_busy;
+	bool is_on, listens, has_rules, is_busy;
 	struct loop_timer timer;
 	struct netlink log;
 	struct loop_watch watch;
-	struct prefix range; /* the range for which the nftables table was written */
-	struct prefix48 prefix6;
 	/* How many reports the kernel had counted at the last tick, and how many have been received
 	 * or written off as lost. */
 	uint64_t n_due, n_settled;
@@ -123,24 +120,22 @@ static bool listen_to_reports(struct agent *agent, struct err *err)
 	return false;
 }
 
-/* Rewrites the nftables table if it is missing or outdated. Returns the number of lost reports:
- * those that the kernel had counted at the last tick, but that have still not arrived. */
-static uint64_t check_table(struct agent *agent, struct err *err)
+/* Returns the number of lost reports: those that the kernel had counted at the last tick, but that
+ * have still not arrived. Nobody has listened to the reports from before the first check. */
+static uint64_t check_rules(struct agent *agent, struct err *err)
 {
-	const struct ledger *ledger = core_snapshot(agent->core);
-	struct netlink *nl = dataplane_filter_socket(agent->kernel);
+	struct ruleset *ruleset = dataplane_ruleset(agent->kernel);
 	struct agent_flows *flows = agent->flows;
 	uint64_t missed = flows->n_due - MIN(flows->n_due, flows->n_settled);
+	bool had_rules = flows->has_rules;
 
 	flows->n_settled += missed;
-	if (flows->has_table && prefix_eq(flows->range, ledger->config.range) &&
-	    prefix48_eq(flows->prefix6, ledger_prefix6(ledger)) &&
-	    flows_table_count(nl, &flows->n_due))
-		return missed;
-	flows->range = ledger->config.range;
-	flows->prefix6 = ledger_prefix6(ledger);
-	flows->n_due = flows->n_settled = 0;
-	flows->has_table = flows_table_write(nl, flows->range, flows->prefix6, err) == 0;
+	flows->has_rules = ruleset_count_flows(ruleset, &flows->n_due);
+	if (flows->has_rules && !had_rules) {
+		flows->n_settled = flows->n_due;
+		ruleset_forget_flows(ruleset);
+	}
+	(void)features_check(ruleset_settings(ruleset), SUBJECT_FLOWS, err);
 	return missed;
 }
 
@@ -195,7 +190,7 @@ static void begin_due_job(struct agent *agent)
 
 	if (!dumps && instant_diff_ms(loop_now(), flows->saved_at) < save_ms)
 		return;
-	flows->job = (struct flows_job){ .dumps = dumps, .range = flows->range };
+	flows->job = (struct flows_job){ .dumps = dumps, .range = agent->range };
 	arena_init(&flows->job.arena, ARENA_UNLIMITED);
 	if (!dumps) {
 		flows->job.file = recording_encode(core_flows(agent->core), &flows->job.arena);
@@ -240,14 +235,14 @@ static void on_tick(void *arg)
 {
 	struct agent *agent = arg;
 	struct agent_flows *flows = agent->flows;
-	struct flow_news news = { .watched_s = flows->has_table };
+	struct flow_news news = { .watched_s = flows->has_rules };
 	struct err err = { 0 };
 
 	if (!flows->is_on || agent->end != AGENT_RUNNING)
 		return;
 	flows->listens = flows->listens || listen_to_reports(agent, &err);
 	if (flows->listens)
-		news.missed = check_table(agent, &err);
+		news.missed = check_rules(agent, &err);
 	news.trouble = err.code ? ERR_TEXT(&err) : "";
 	tell_core(agent, news);
 	if (!flows->is_busy)
@@ -265,15 +260,13 @@ void agent_flows_turn(struct agent *agent)
 		return;
 	flows->begun_in = ledger->config.flows_in;
 	flows->is_on = ledger->config.flows;
-	flows->has_table = false;
+	flows->has_rules = false;
 	flows->n_due = 0;
 	if (flows->is_on && flows->inherited.data)
 		pass_on_inherited(agent, flows->inherited);
 	bytes_free(flows->inherited);
 	flows->inherited = (struct bytes){ 0 };
 	if (!flows->is_on) {
-		(void)flows_table_remove(dataplane_filter_socket(agent->kernel),
-					 &(struct err){ 0 });
 		loop_work_on_disk(&agent->loop, remove_file, on_removed, agent);
 		return;
 	}

@@ -7,14 +7,14 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "io/access/access.h"
 #include "io/ruleset/ruleset.h"
 
 enum {
-	/* The interval between queries. They also go to the other nodes, which makes a stateful
-	 * firewall on this host accept those nodes' multicast packets as replies. The interval must
-	 * therefore stay well below conntrack's 30 s timeout. */
-	QUERY_MS = 10000,
+	/* The least interval between queries, which follow the dataplane's tick. They also go to
+	 * the other nodes, which makes a stateful firewall on this host accept those nodes'
+	 * multicast packets as replies. The interval must therefore stay well below conntrack's 30
+	 * s timeout. */
+	QUERY_MS = NFT_TICK_MS * 4 / 5,
 	/* A socket priority that only privileged processes can set. Weft's nftables rules use it to
 	 * tell our packets from those of ordinary local users. */
 	PRIVILEGED = 0x10,
@@ -32,7 +32,7 @@ struct agent_querier {
 
 static void send_to_device(struct agent *agent, const struct writer *datagram)
 {
-	const struct want_access *want = core_access(agent->core);
+	const struct want_access *want = agent_access_wanted(agent);
 	struct sockaddr_in to = { AF_INET,
 				  htons(want->multicast_port),
 				  { htonl(want->overlay_ip) } };
@@ -56,10 +56,10 @@ static void fragment(struct agent *agent, const struct want_multicast *scope, st
 static void on_packets(void *arg)
 {
 	struct agent *agent = arg;
-	const struct want_access *want = core_access(agent->core);
 	struct netlink_cursor cursor = { &agent->querier->log, READS_MAX };
 
 	while (netlink_next(&cursor)) {
+		const struct want_access *want = agent_access_wanted(agent);
 		struct membership records[IGMP_RECORDS_MAX];
 		char vni[NFT_NAME_SIZE];
 		struct bytes packet = nflog_read(cursor.message, vni);
@@ -114,7 +114,7 @@ static uint64_t sum_audience(const struct want_access *want)
 
 int agent_querier_follow(struct agent *agent, struct err *err)
 {
-	const struct want_access *want = core_access(agent->core);
+	const struct want_access *want = agent_access_wanted(agent);
 	uint64_t audience = sum_audience(want);
 	struct agent_querier *querier;
 

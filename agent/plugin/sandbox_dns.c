@@ -89,7 +89,7 @@ static void put_table(struct netlink_batch *batch, struct ip node)
 	nft_put_table(batch, NFT_MSG_DELTABLE, 0);
 	nft_put_table(batch, NFT_MSG_NEWTABLE, NLM_F_CREATE);
 	for (size_t i = 0; i < ARRAY_SIZE(chains); i++)
-		ruleset_put_chain(batch, NFT_TABLE, &chains[i]);
+		ruleset_put_chain(batch, NFPROTO_INET, NFT_TABLE, &chains[i]);
 	put_protocol(batch, IPPROTO_UDP, node);
 	put_protocol(batch, IPPROTO_TCP, node);
 

@@ -19,7 +19,7 @@ ORDER = """
     core/api core/ledger core/acl core/node core/member core/replica core/ipam core/leader
     core/route core/pod core/policy core/access core/flows core/status core/diag core
     wire/util wire/peer wire/k8s wire/disk wire/cni wire/ctl wire/plugin
-    io/os io/netlink io/nft io/firewall io/ruleset io/trace io/access io/flows io/dataplane
+    io/os io/netlink io/nft io/firewall io/ruleset io/trace io/access io/dataplane
     config doctor cli kube fast plugin dns helper daemon
 """.split()
 

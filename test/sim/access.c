@@ -17,7 +17,9 @@ enum {
 
 const struct want_access *access_want(const struct node *node)
 {
-	return core_access(node->core);
+	static const struct want_access unknown;
+
+	return node->access ?: &unknown;
 }
 
 /* ---- the operator */
@@ -258,11 +260,24 @@ static void answer_query(struct world *world, struct node *node)
 
 /* ---- the twin of daemon/access.c */
 
-/* Tells the agent which of the Nodes' addresses lie in its host's own LAN. */
-static void report_shadowed(struct world *world, struct node *node)
+static size_t count_ranges(const struct want_front *front)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < front->n_publications; i++)
+		n += front->publications[i].n_ports;
+	return n;
+}
+
+/* Tells the agent which of the Nodes' addresses lie in its host's own LAN, and a front node that no
+ * program uses a port. */
+static void report_host(struct world *world, struct node *node)
 {
 	const struct want_nodes *want = &access_want(node)->nodes;
+	const struct want_front *front = &access_want(node)->front;
+	struct ports_in_use in_use = { access_want(node)->serial };
 	struct access_report report = { 0 };
+	struct access_news news = { &report };
 	uint64_t sum = 0;
 
 	for (size_t i = 0; i < want->n; i++) {
@@ -271,18 +286,20 @@ static void report_shadowed(struct world *world, struct node *node)
 		if (home_lan_has(node, address))
 			sum += report.shadowed[report.n_shadowed++] = address;
 	}
-	if (sum == node->kernel.shadowed)
+	if (front->is_listed && (front->is_undecided || front->n_open < count_ranges(front)))
+		news.in_use = &in_use;
+	if (sum == node->kernel.shadowed && !news.in_use)
 		return;
 	node->kernel.shadowed = sum;
-	node_feed(world, node, &(struct event){ .type = EVENT_ACCESS, .access = &report });
+	node_feed(world, node, &(struct event){ .type = EVENT_ACCESS, .access = &news });
 }
 
 void access_poll(struct world *world)
 {
 	for (struct node *node = world->nodes; node < world->nodes + world->n_nodes; node++) {
 		world->choices.actor = node->index + 1;
-		if (node->home.number && node_is_awake(world, node))
-			report_shadowed(world, node);
+		if (node_is_awake(world, node))
+			report_host(world, node);
 		if (newest_config(world)->n_access == 0)
 			continue;
 		if (world->now_ms % QUERY_MS < POLL_MS)

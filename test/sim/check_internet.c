@@ -9,7 +9,9 @@ struct borders {
 	size_t n_spans;
 	struct span spans[RIGHTS_SPANS_MAX];
 	struct prefix_list inside;
-	const struct forward *forward; /* NULL: there is no front node */
+	bool has_front;
+	size_t n_internet;
+	const struct want_gateway *internet;
 };
 
 static bool is_inside(struct prefix_list inside, const struct ip *ip)
@@ -28,10 +30,10 @@ static bool agree_on(const struct borders *borders, uint32_t address)
 	for (size_t i = 0; i < borders->n_spans; i++)
 		is_internet &= address < borders->spans[i].first ||
 			       address > borders->spans[i].last;
-	for (size_t i = 0; borders->forward && i < borders->forward->n_internet; i++)
-		is_accepted |= ip_prefix_has(borders->forward->internet[i].prefix, &ip);
+	for (size_t i = 0; i < borders->n_internet; i++)
+		is_accepted |= ip_prefix_has(borders->internet[i].prefix, &ip);
 	return is_inside(borders->inside, &ip) != is_internet &&
-	       (!borders->forward || is_accepted == is_internet);
+	       (!borders->has_front || is_accepted == is_internet);
 }
 
 static bool agree_around(const struct borders *borders, struct span span)
@@ -56,8 +58,8 @@ static bool agree_on_ipv4(const struct borders *borders)
 		agree &= agree_around(borders, borders->spans[i]);
 	for (size_t i = 0; i < borders->inside.n; i++)
 		agree &= agree_around_prefix(borders, borders->inside.items[i]);
-	for (size_t i = 0; borders->forward && i < borders->forward->n_internet; i++)
-		agree &= agree_around_prefix(borders, borders->forward->internet[i].prefix);
+	for (size_t i = 0; i < borders->n_internet; i++)
+		agree &= agree_around_prefix(borders, borders->internet[i].prefix);
 	return agree;
 }
 
@@ -77,16 +79,19 @@ static bool agree_on_ipv6(struct prefix_list inside)
 
 const char *access_judge_internet(const struct node *node, const struct ledger_config *config)
 {
-	const struct want_front *want = &access_want(node)->front;
-	const struct forward *forward = &node->kernel.want;
+	const struct want_access *all = access_want(node);
+	const struct want_front *want = &all->front;
 	struct borders borders = { .inside = want->inside,
-				   .forward = want->has_entries ? forward : NULL };
+				   .has_front = want->has_entries,
+				   .n_internet = all->n_gateways - all->n_routes - all->nodes.n,
+				   .internet = all->gateways ? all->gateways + all->n_routes
+							     : NULL };
 
-	if (!want->has_entries && forward->n_internet > 0)
+	if (!want->has_entries && borders.n_internet > 0)
 		return "accepts the internet from a former front node";
-	for (size_t i = 0; i < forward->n_internet; i++)
-		if (forward->internet[i].state != want->node.state ||
-		    forward->internet[i].ip != want->node.ip)
+	for (size_t i = 0; i < borders.n_internet; i++)
+		if (borders.internet[i].state != want->node.state ||
+		    borders.internet[i].ip != want->node.ip)
 			return "accepts the internet from another than its front node";
 	if (!want->is_used)
 		return NULL;

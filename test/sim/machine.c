@@ -79,6 +79,7 @@ static void process_gone(struct world *world, struct node *node)
 		return;
 	core_free(node->core);
 	node->core = NULL;
+	node->access = NULL;
 	kernel_process_died(world, node);
 	disk_process_died(world, node);
 	node->life++;

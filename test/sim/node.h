@@ -66,8 +66,9 @@ struct node {
 	} snapshot;
 
 	/* the process */
-	struct core *core; /* owned; NULL: not running */
-	uint32_t life;     /* counts processes: what was meant for an earlier one is dropped */
+	struct core *core;                /* owned; NULL: not running */
+	const struct want_access *access; /* of that core's last ACTION_ACCESS, or NULL */
+	uint32_t life; /* counts processes: what was meant for an earlier one is dropped */
 	uint64_t nonce;
 	int64_t started_ms, stopped_ms;
 	uint32_t accepted;    /* links accepted so far */

@@ -3,11 +3,12 @@
 
 import contextlib
 import os
+import pathlib
 import re
 import select
 import socket
 
-from wefttest import Deadline, NotYet, traffic, wait_until
+from wefttest import SOURCE, Deadline, NotYet, traffic, wait_until
 
 LAN, LAN6 = "192.168.1.0/24", "fd00:1::/64"
 GROUP, PORT = "239.1.2.3", 7400
@@ -15,15 +16,46 @@ GROUP, PORT = "239.1.2.3", 7400
 
 def leftovers(node):
     """What the kernel has of these features."""
-    text = node.run("sh", "-c", "nft list tables; ip -br link; ip rule; ip -6 rule; "
+    text = node.run("sh", "-c", "nft list ruleset; ip -br link; ip rule; ip -6 rule; "
                     "ip route show table all")
-    return re.findall(r"weft-(?:clients|routes|ports|multicast)|wf-(?:client|mcast)|\w+ 6785", text)
+    return re.findall(r"(?:chain|set) (?:route|nodes|front|publish|client|multicast)_\w+|"
+                      r"netdev weft|wf-(?:client|mcast)|(?:lookup|table) 6785", text)
 
 
 def wait_no_leftovers(nodes):
     for node in nodes:
         wait_until(lambda node=node: not (left := leftovers(node)) or NotYet(str(left)), 30,
                    f"{node.name} to clean up")
+
+
+@contextlib.contextmanager
+def foreign_bits(nodes):
+    """Another program sets the mark bits of Tailscale and Istio on every packet, and expects to
+    find them again when the packet leaves."""
+    bits = "0x00ff0fff"
+    for node in nodes:
+        node.nft(f"""table inet foreign {{
+            counter erased {{}}
+            chain arriving {{ type filter hook prerouting priority -500; mark set mark | {bits}; }}
+            chain sent {{ type filter hook output priority -500; mark set mark | {bits}; }}
+            chain leaving {{ type filter hook postrouting priority 500
+                             mark & {bits} != {bits} counter name erased; }}; }}""")
+    try:
+        yield
+        for node in nodes:
+            erased = node.run("nft", "list", "counter", "inet", "foreign", "erased")
+            assert "packets 0 " in erased, f"Weft has erased foreign bits on {node.name}"
+    finally:
+        for node in nodes:
+            node.nft("delete table inet foreign")
+
+
+def reload_saved_firewall(node):
+    """Types the manual's command for saving the host's rules, and loads the result."""
+    page = pathlib.Path(SOURCE, "docs/install/requirements.md").read_text()
+    saved = node.run("sh", "-c", re.search(r"(?m)^nft list ruleset \|.*", page)[0])
+    assert "weft" not in re.findall(r"(?m)^table \w+ (\S+)", saved)
+    node.nft(f"flush ruleset\n{saved}")
 
 
 # ---- routes

@@ -65,7 +65,7 @@ class Words:
                 (r'( \[[0-9a-f]{8}\])"$', '"'),  # the hash of a rule's expressions
                 (r"(?<=_)[0-9a-f]{16}\b", "<id>"),
                 (r"(?<=wf-client)[0-9a-f]{5}\b", "<number>"),
-                (r'(wf-mcast-|deliver_|check_size_|log prefix ")\d+\b', r"\1<vni>"),
+                (r'(wf-mcast-|deliver_|check_size_|scope_|log prefix ")\d+\b', r"\1<vni>"),
                 (r"\bvia (0\.\d+\.\d+\.\d+|fe80::57:\w+)", "via <next hop>"),
                 (r"\b\d+\.\d+\.\d+\.\d+\b", self.of_ip4),
                 (r"\b[0-9a-f]{4}:[0-9a-f:]*:[0-9a-f]*", self.of_ip6)):
@@ -101,7 +101,7 @@ def ruleset(node, words):
 def routes(node, words, family):
     """Of Weft's protocol, in all tables. A route's metric numbers its next hop."""
     listed = words.mask(node.run("ip", family, "route", "show", "table", "all", "proto", "87"))
-    listed = re.sub(r"(via <next hop> .*metric )\d{5,}", r"\1<next hop>", listed)
+    listed = re.sub(r"(via <next hop> .*src \S+ metric )\d+", r"\1<next hop>", listed)
     return "".join(sorted({f"{line.strip()}\n" for line in listed.splitlines()}))
 
 

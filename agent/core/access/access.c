@@ -3,6 +3,7 @@
  * follows each event. */
 #include "core/access/private.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #include "base/xalloc.h"
@@ -22,12 +23,16 @@ void access_init(struct access_ctx *ctx, struct policy_ctx *policy)
 	ctx->out = policy->out;
 	ctx->settings = policy->settings;
 	ctx->view = policy->view;
+	ctx->is_emitted = true;
 	arena_init(&ctx->arena, ARENA_UNLIMITED);
+	arena_init(&ctx->previous, ARENA_UNLIMITED);
 }
 
 void access_done(struct access_ctx *ctx)
 {
 	arena_done(&ctx->arena);
+	arena_done(&ctx->previous);
+	free(ctx->claims.open);
 	free(ctx->report);
 	free(ctx->gateways);
 	free(ctx->nodes.routes);
@@ -35,11 +40,13 @@ void access_done(struct access_ctx *ctx)
 	free(ctx->front.watched);
 }
 
-void access_reported(struct access_ctx *ctx, const struct access_report *report)
+void access_reported(struct access_ctx *ctx, const struct access_news *news)
 {
 	free(ctx->report);
-	ctx->report = xmemdup(report, sizeof(*report));
+	ctx->report = xmemdup(news->report, sizeof(*news->report));
 	ctx->nodes.review_at = ctx->out->now;
+	if (news->in_use)
+		claims_decide(ctx, news->in_use);
 }
 
 /* We wait for the ledger, because it says what to configure. Even if it has no entries, we run once
@@ -59,16 +66,39 @@ static uint64_t local_version_of(const struct access_ctx *ctx)
 	return ctx->view->config.changed + names_local_version(ctx->policy);
 }
 
+static void list_gateways(struct access_ctx *ctx)
+{
+	struct want_access *want = &ctx->want;
+	struct want_gateway *all = arena_array(
+		&ctx->arena, want->n_routes + ctx->front.n + ctx->nodes.want.n, sizeof(*all));
+
+	want->gateways = all;
+	for (size_t i = 0; i < want->n_routes; i++)
+		all[want->n_gateways++] = want->routes[i].gateway;
+	for (size_t i = 0; i < ctx->front.n; i++)
+		all[want->n_gateways++] = ctx->front.internet[i];
+	want->nodes = ctx->nodes.want;
+	want->nodes.items = all + want->n_gateways;
+	for (size_t i = 0; i < want->nodes.n; i++)
+		all[want->n_gateways++] = ctx->nodes.want.items[i];
+}
+
 static void build_want(struct access_ctx *ctx, bool is_complete)
 {
+	struct arena unused = ctx->previous;
+
+	assert(ctx->is_emitted && "io/ may still use the previous state");
+	ctx->is_emitted = false;
+	ctx->previous = ctx->arena;
+	ctx->arena = unused;
 	arena_reset(&ctx->arena);
+	ctx->config_version = ctx->view->config.changed;
 	ctx->want = (struct want_access){
 		.serial = ctx->want.serial + 1,
 		.is_complete = is_complete,
 		.range = ctx->settings->range,
 		.prefix6 = ctx->ipam->ipv6.prefix,
 		.overlay_ip = blocks_overlay_ip(&ctx->ipam->blocks),
-		.nodes = ctx->nodes.want,
 		.agent_port = ctx->settings->port,
 		.api_port = ctx->settings->api_port,
 	};
@@ -78,6 +108,8 @@ static void build_want(struct access_ctx *ctx, bool is_complete)
 	multicast_want(ctx);
 	front_want(ctx);
 	ports_want(ctx);
+	claims_want(ctx);
+	list_gateways(ctx);
 	ctx->local_version = local_version_of(ctx);
 	ctx->remote_version = names_version(ctx->policy);
 	ctx->built_at = ctx->out->now;
@@ -109,12 +141,22 @@ void access_run(struct access_ctx *ctx)
 	multicast_run(ctx);
 	has_new_front = front_run(ctx);
 	if (routes_run(ctx) || has_new_nodes || has_new_front || ports_run(ctx) ||
-	    ctx->local_version != local_version_of(ctx) || is_complete != ctx->want.is_complete ||
-	    ctx->want.api_port != ctx->settings->api_port ||
+	    ctx->claims.has_changed || ctx->local_version != local_version_of(ctx) ||
+	    is_complete != ctx->want.is_complete || ctx->want.api_port != ctx->settings->api_port ||
 	    instant_reached(ctx->out->now, remote_change_due(ctx)))
 		build_want(ctx, is_complete);
 	ctx->is_idle = ctx->view->config.n_access == 0 && !ctx->has_new_groups &&
 		       !pods_have_clients(pods) && nodes->n == 0 && !nodes->is_partial;
+}
+
+void access_emit(struct access_ctx *ctx)
+{
+	if (ctx->is_emitted)
+		return;
+	ctx->is_emitted = true;
+	out_add(ctx->out, ACTION_ACCESS)->access =
+		arena_memdup(&ctx->arena, &ctx->want, sizeof(ctx->want));
+	out_postpone_answers(ctx->out);
 }
 
 struct instant access_deadline(const struct access_ctx *ctx)

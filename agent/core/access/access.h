@@ -12,11 +12,12 @@
  *   nodes.c      the routes to the addresses of Kubernetes Nodes, where NAT is in between
  *   front.c      chooses the public node of exits and published ports, and lists an exit's pods
  *   ports.c      finds the targets of published ports
+ *   claims.c     decides which of those ports a front node opens
  *   multicast.c  follows which pods have joined which groups
  *   scope.c      says whether a pod is in a network or a namespace
  *
  * Each file fills in its part of a struct want_access, which access.c rebuilds after any change and
- * the daemon passes to io/access.
+ * hands to io/access by ACTION_ACCESS.
  */
 #include "core/policy/policy.h"
 
@@ -51,6 +52,18 @@ struct front {
 	} * watched;
 };
 
+/* Which published ports this node has opened, and which it leaves to its own programs. */
+struct claims {
+	bool is_decided, has_changed;
+	uint64_t version; /* of the ledger's configuration, when they were decided */
+	size_t n_open, cap_open;
+	struct port_range *open; /* on the heap */
+	size_t n_spared;
+	struct port_range spared[SPARED_PORTS_MAX];
+	struct port_range
+		taken; /* a published port that something else uses too, if `first` is set */
+};
+
 struct access_ctx {
 	struct node_ctx *node;
 	struct ipam_ctx *ipam;
@@ -66,7 +79,11 @@ struct access_ctx {
 	 * remain to be cleaned up. */
 	bool is_idle;
 	struct want_access want;
-	struct arena arena; /* holds the lists of `want` */
+	bool is_emitted; /* `want` has been handed over */
+	/* These hold the lists of `want`, and those of the one before it, which io/ may use until
+	 * it has carried out the step. */
+	struct arena arena, previous;
+	uint64_t config_version; /* of the ledger's configuration, when `want` was built */
 	/* Change counters as they were when `want` was last built. local_version covers the
 	 * ledger's configuration and this node's pods, and remote_version covers other nodes' pods
 	 * too. If either counter has moved on, `want` is out of date. */
@@ -85,6 +102,7 @@ struct access_ctx {
 	struct want_gateway *gateways;
 	struct node_routes nodes;
 	struct front front;
+	struct claims claims;
 	struct instant announce_at; /* the earliest time to announce changed multicast groups */
 	bool has_new_groups;
 };
@@ -95,7 +113,9 @@ void access_init(struct access_ctx *ctx, struct policy_ctx *policy);
 void access_done(struct access_ctx *ctx);
 void access_run(struct access_ctx *ctx);
 struct instant access_deadline(const struct access_ctx *ctx);
-void access_reported(struct access_ctx *ctx, const struct access_report *report);
+/* Call this last in a step. */
+void access_emit(struct access_ctx *ctx);
+void access_reported(struct access_ctx *ctx, const struct access_news *news);
 
 /* ---- clients.c: WireGuard clients */
 

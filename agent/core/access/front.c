@@ -148,9 +148,6 @@ bool front_run(struct access_ctx *ctx)
 		if (len == 4 || !prefix48_is_none(ledger_prefix6(ctx->view)))
 			add_internet(front, list_inside(ctx, &arena),
 				     (struct ip_prefix){ .ip.len = len });
-	ctx->route->forwarding.n_internet = front->n;
-	ctx->route->forwarding.internet = front->internet;
-	route_node_changed(ctx->route);
 	return true;
 }
 

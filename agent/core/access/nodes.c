@@ -254,8 +254,6 @@ bool nodes_run(struct access_ctx *ctx)
 	free(nodes->routes);
 	nodes->routes = review.routes;
 	nodes->want = (struct want_nodes){ review.n, review.routes, is_partial };
-	ctx->route->forwarding.nodes = nodes->want;
-	route_node_changed(ctx->route);
 	return true;
 }
 

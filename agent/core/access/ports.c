@@ -6,7 +6,6 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "base/array.h"
 #include "base/siphash.h"
 #include "base/text.h"
 #include "core/api/mutants.h"
@@ -153,28 +152,6 @@ static void list_targets(struct access_ctx *ctx, const struct access_entry *entr
 	free(best > NODE_HEALTH_DEAD ? all.items : up.items);
 }
 
-/* The ports that are in use although no socket may show it. */
-static void list_reserved(struct access_ctx *ctx, struct want_front *want)
-{
-	const struct config *settings = ctx->settings;
-	const struct pods *pods = &ctx->ipam->pods;
-	const uint16_t own[] = { settings->vxlan_port, settings->wg_port, ctx->want.hub.port,
-				 ctx->want.multicast_port };
-	size_t n = ARRAY_SIZE(own);
-	struct host_port *all;
-
-	assert(ctx->want.hub.port && ctx->want.multicast_port); /* see private.h */
-	for (size_t i = 0; i < pods->n; i++)
-		n += pods->items[i]->caps.n_ports;
-	want->reserved = all = arena_array(&ctx->arena, n, sizeof(*all));
-	for (size_t i = 0; i < ARRAY_SIZE(own); i++)
-		all[want->n_reserved++] = (struct host_port){ .protocol = PROTOCOL_UDP, own[i] };
-	for (size_t i = 0; i < pods->n; i++)
-		for (size_t k = 0; k < pods->items[i]->caps.n_ports; k++)
-			if (!ip_is_loopback4(&pods->items[i]->caps.ports[k].host_ip))
-				all[want->n_reserved++] = pods->items[i]->caps.ports[k];
-}
-
 static void list_hosts(struct access_ctx *ctx, struct want_front *want)
 {
 	struct ip_prefix *all = arena_array(&ctx->arena, 2 * ctx->front.n_watched, sizeof(*all));
@@ -210,10 +187,8 @@ void ports_want(struct access_ctx *ctx)
 	const struct ledger_config *config = &ctx->view->config;
 	struct want_front *front = &ctx->want.front;
 	struct want_publication *all = arena_array(&ctx->arena, config->n_access, sizeof(*all));
-	bool has_targets = false;
 
 	ctx->front.n_watched = 0;
-	front->version = config->changed;
 	front->publications = all;
 	FOR_EACH_ENTRY (entry, config) {
 		struct want_publication *want = &all[front->n_publications];
@@ -228,15 +203,9 @@ void ports_want(struct access_ctx *ctx)
 		/* Or the front node would cut each new connection as soon as it was made. */
 		for (size_t i = 0; i < want->chosen.n; i++)
 			assert(address_list_has(want->kept, want->chosen.items[i]));
-		has_targets |= want->local.n > 0;
 	}
-	if (has_targets != ctx->route->forwarding.has_targets)
-		route_node_changed(ctx->route);
-	ctx->route->forwarding.has_targets = has_targets;
-	if (!front->is_listed)
-		return;
-	list_reserved(ctx, front);
-	list_hosts(ctx, front);
+	if (front->is_listed)
+		list_hosts(ctx, front);
 }
 
 /* ---- answering weftctl */
@@ -247,7 +216,8 @@ void ports_describe(struct access_ctx *ctx, struct query_facts *ret)
 
 	if (!report)
 		return;
-	ret->ports = report->ports;
+	ret->ports = (struct ports_report){ report->ports_version, ctx->claims.taken.protocol,
+					    ctx->claims.taken.first };
 	ret->detail =
 		out_text(ctx->out, "%.*s", QUERY_TEXT_MAX, report->error[ACCESS_PART_ROUTING]);
 }

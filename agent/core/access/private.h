@@ -47,6 +47,9 @@ bool ports_run(struct access_ctx *ctx);
 /* Call these in this order, after the clients and multicast. */
 void front_want(struct access_ctx *ctx);
 void ports_want(struct access_ctx *ctx);
+void claims_want(struct access_ctx *ctx);
+
+void claims_decide(struct access_ctx *ctx, const struct ports_in_use *in_use);
 
 /* Reviews the routes to Nodes from time to time. Returns true if they have changed. */
 bool nodes_run(struct access_ctx *ctx);

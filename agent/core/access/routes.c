@@ -134,7 +134,6 @@ static void watch_gateways(struct access_ctx *ctx, const struct access_entry *ro
 
 bool routes_run(struct access_ctx *ctx)
 {
-	struct forwarding *forwarding = &ctx->route->forwarding;
 	bool has_changed = false;
 	size_t n = 0;
 
@@ -156,12 +155,7 @@ bool routes_run(struct access_ctx *ctx)
 		has_changed = true;
 		log_choice(ctx, entry, now.state);
 	}
-	if (!has_changed && n == forwarding->n_gateways)
-		return false;
-	forwarding->n_gateways = n;
-	forwarding->gateways = ctx->gateways;
-	route_node_changed(ctx->route);
-	return true;
+	return has_changed || n != ctx->want.n_routes;
 }
 
 /* ---- who may use a route */

@@ -5,6 +5,7 @@
  * core/access/access.h explains: the ledger's entries, the desired state of this node's kernel (the
  * want_* structs), and what the kernel reports.
  */
+#include "base/bitmap.h"
 #include "base/vec.h"
 #include "core/api/transport.h"
 #include "weft/containers.h"
@@ -16,6 +17,7 @@ enum {
 	NODE_ROUTES_MAX = 256,
 	PORT_RANGES_MAX = 32,    /* for one target */
 	SHIFTED_PORTS_MAX = 100, /* in a range that leads to other ports */
+	SPARED_PORTS_MAX = 64,   /* that programs of the front node had first */
 	TARGETS_MAX = 32,        /* that share a port's visitors */
 	POD_GROUPS_MAX = 32,
 	/* 1280 bytes, the minimum for IPv6. We cannot know the MTU of the networks that a laptop
@@ -210,12 +212,23 @@ struct want_publication {
 	struct address_list chosen, kept;
 };
 
+/* A range of published ports that this node has opened. */
+struct want_open_ports {
+	struct port_range ports;
+	const struct want_publication *publication;
+};
+
+struct port_list {
+	size_t n;
+	const struct port_range *items;
+};
+
 /* Exits and published ports. */
 struct want_front {
 	bool has_entries;            /* the ledger has an exit or published ports */
 	bool is_used;                /* it has, or a client of this node has an exit */
 	bool is_listed;              /* this is the front node, or a standby */
-	uint64_t version;            /* of the ledger's configuration */
+	uint64_t version;            /* of the configuration that `open` follows */
 	struct want_gateway node;    /* the front node that we use; it has no prefix */
 	struct prefix_list inside;   /* all that is not the internet */
 	struct ip public_ip;         /* this node's, if a cloud translates it */
@@ -225,8 +238,11 @@ struct want_front {
 	/* The rest is set only if `is_listed`. */
 	struct address_list leavers; /* the pods of all nodes that have an exit */
 	struct prefix_list hosts;    /* the public addresses of the targets' own nodes */
-	size_t n_reserved;
-	const struct host_port *reserved; /* ports that may be in use without a socket */
+	/* The core waits for a struct ports_in_use, and knows neither list below until then. */
+	bool is_undecided;
+	size_t n_open;
+	const struct want_open_ports *open;
+	struct port_list spared; /* single ports within `open` that the host had first */
 };
 
 struct want_listener {
@@ -255,6 +271,8 @@ struct want_multicast {
 	const struct want_copy *copies;
 };
 
+/* ACTION_ACCESS hands this over once the ledger is known, and again after each change. It stays
+ * valid until the next one has been carried out. */
 struct want_access {
 	uint64_t serial; /* increases with each change; 0 until the ledger is known */
 	/* False just after the agent starts, when the address lists may still lack other nodes'
@@ -276,6 +294,9 @@ struct want_access {
 	const struct want_multicast *multicasts;
 	struct want_nodes nodes;
 	struct want_front front;
+	/* All prefixes that lie behind a node: the routes, the internet, and the Nodes. */
+	size_t n_gateways;
+	const struct want_gateway *gateways;
 	uint16_t agent_port;
 	uint16_t api_port; /* the port of Kubernetes' API server; 0 if none is known */
 	/* A manager has opened this host, and `open_to` lists the pods of all nodes that may
@@ -298,6 +319,14 @@ struct ports_report {
 	uint16_t taken_port;
 };
 
+/* What a front node's programs listen on. */
+struct ports_in_use {
+	uint64_t serial; /* of the want_access for which the sockets were read */
+	struct bitmap tcp, udp;
+	/* While the front is undecided: what the previous agent has left in the kernel. */
+	struct port_list open, spared;
+};
+
 /* The parts of the kernel's state that io/access writes, each of which can fail on its own. */
 enum access_part {
 	ACCESS_PART_CLIENTS,
@@ -313,7 +342,13 @@ struct access_report {
 	/* The addresses of want_nodes that lie in one of this host's own networks. */
 	size_t n_shadowed;
 	uint32_t shadowed[NODE_ROUTES_MAX];
-	struct ports_report ports;
+	uint64_t ports_version; /* of the want_front that is in the kernel */
+};
+
+/* The contents of EVENT_ACCESS. `in_use` is NULL unless this node is to open published ports. */
+struct access_news {
+	const struct access_report *report;
+	const struct ports_in_use *in_use;
 };
 
 /* Says that a pod has joined or left a multicast group, as read from its IGMP report. `pod` and

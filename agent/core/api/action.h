@@ -27,6 +27,9 @@ enum action_type {
 	ACTION_PURGE,  /* delete the conntrack entries of a freed address; no event follows */
 	ACTION_ANSWER,
 	ACTION_FORWARD,
+	/* Follows the step's other changes to the kernel, and precedes its answers, so that a new
+	 * pod has its routes and its exit before its first packet. EVENT_ACCESS may follow. */
+	ACTION_ACCESS,
 	/* Update the policy rules. A new pod's rules are requested before its ACTION_ATTACH, so
 	 * that the pod is never connected without them. No event follows. */
 	ACTION_FILTER,
@@ -348,15 +351,8 @@ struct forward {
 	const struct want_pod *pods;
 	struct want_nexthops nexthops;
 	struct want_relays relays;
-	size_t n_gateways;
-	const struct want_gateway *gateways; /* valid until the next ACTION_FORWARD */
-	/* The prefixes of the internet, with the front node. There are none without an exit or
-	 * published ports. */
-	size_t n_internet;
-	const struct want_gateway *internet;
-	bool has_targets;        /* a local pod is the target of a published port */
-	struct want_nodes nodes; /* likewise */
-	size_t n_changes;        /* the number of nexthop changes since the last ACTION_FORWARD */
+	bool records_flows;
+	size_t n_changes; /* the number of nexthop changes since the last ACTION_FORWARD */
 	const struct nexthop_change *changes;
 	bool too_many; /* there were too many changes to list, so any nexthop may have changed */
 };
@@ -425,6 +421,7 @@ struct action {
 		};
 		const struct answer *answer;
 		const struct forward *forward;
+		const struct want_access *access;
 		const struct filter *filter;
 		struct want_capture capture;
 		struct {

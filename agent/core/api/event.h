@@ -542,7 +542,7 @@ struct event {
 		} host;
 		const struct underlay *underlay;
 		const struct kernel_report *kernel;
-		const struct access_report *access;
+		const struct access_news *access;
 		struct membership membership;
 		const struct flow_news *flows;
 		const struct datagram *datagram;

@@ -125,6 +125,22 @@ struct action *out_add(struct out *out, enum action_type type)
 	return action;
 }
 
+void out_postpone_answers(struct out *out)
+{
+	struct action *all = out->actions.items;
+
+	for (size_t i = 0, left = out->actions.n; left > 0; left--) {
+		struct action action = all[i];
+
+		if (action.type != ACTION_ANSWER && action.type != ACTION_DIE) {
+			i++;
+			continue;
+		}
+		memmove(all + i, all + i + 1, (out->actions.n - i - 1) * sizeof(*all));
+		all[out->actions.n - 1] = action;
+	}
+}
+
 struct record *out_store(struct out *out, enum store_file file, uint64_t tag, bool replace,
 			 size_t n)
 {

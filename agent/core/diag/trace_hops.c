@@ -196,8 +196,7 @@ static bool may_be_deleted(const struct packet_trace *seen)
 static void report_drop(struct hop_builder *t, const struct packet_trace *seen)
 {
 	const char *chain = out_text(t->out, "%s %s %s", seen->family, seen->table, seen->chain);
-	bool ours = strcmp(seen->family, "inet") == 0 &&
-		    (strcmp(seen->table, "weft") == 0 || begins_with(seen->table, "weft-"));
+	bool ours = strcmp(seen->family, "inet") == 0 && strcmp(seen->table, "weft") == 0;
 	bool plain = firewall_hint_is_plain(seen->family) && firewall_hint_is_plain(seen->table) &&
 		     firewall_hint_is_plain(seen->chain);
 	const char *list = plain ? out_text(t->out, "nft -a list chain %s", chain)
@@ -221,7 +220,7 @@ static void report_drop(struct hop_builder *t, const struct packet_trace *seen)
 				     "WEFT_ALLOW_FROM on %s",
 				     address_text(t, &seen->last.from), t->node));
 	t->met_closed_host = ours && (strcmp(seen->chain, "overlay_to_host") == 0 ||
-				      strcmp(seen->table, "weft-clients") == 0);
+				      begins_with(seen->chain, "client_"));
 	if (hint && is_rule_cut)
 		add_note(t, out_text(t->out, "'%s' on %s shows the whole rule", list, t->node));
 	if (has_no_advice && plain && may_be_deleted(seen))

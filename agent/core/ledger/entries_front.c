@@ -208,7 +208,7 @@ static void check_is_free(const struct access_entry *holder, struct port_range p
 				holder->ports.target, holder->scopes);
 }
 
-/* The new ranges go last, where io/access expects them. */
+/* The new ranges go last, where core/access/claims.c expects them. */
 void entries_ports_prepare(const struct ledger *ledger, struct access_entry *new,
 			   struct reply *reply)
 {

@@ -382,7 +382,8 @@ void route_emit(struct route_ctx *ctx)
 	bool lost = is_overlay_ip_lost(ctx);
 	struct forward *forward;
 
-	if (lost != forwarding->overlay_ip_lost || have_blocks_changed_more(ctx))
+	if (lost != forwarding->overlay_ip_lost || have_blocks_changed_more(ctx) ||
+	    forwarding->records_flows != ctx->view->config.flows)
 		route_node_changed(ctx);
 	forwarding->overlay_ip_lost = lost;
 	if (!forwarding->node_changed && !forwarding->blocks_changed &&
@@ -401,12 +402,7 @@ void route_emit(struct route_ctx *ctx)
 	forward->sends_native = ctx->settings->native_routing;
 	forward->port = ctx->settings->port;
 	forward->serial = ++forwarding->serial;
-	forward->n_gateways = forwarding->n_gateways;
-	forward->gateways = forwarding->gateways;
-	forward->nodes = forwarding->nodes;
-	forward->n_internet = forwarding->n_internet;
-	forward->internet = forwarding->internet;
-	forward->has_targets = forwarding->has_targets;
+	forward->records_flows = forwarding->records_flows = ctx->view->config.flows;
 	want_tunnel(ctx, forward);
 	want_wireguard(ctx, forward);
 	want_unreachable(ctx, forward);

@@ -132,12 +132,7 @@ struct forwarding {
 	bool begun;          /* the first ACTION_FORWARD was emitted */
 	uint32_t overlay_ip; /* the overlay address in the last ACTION_FORWARD */
 	bool overlay_ip_lost;
-	size_t n_gateways;
-	const struct want_gateway *gateways; /* the gateways to LANs; owned by core/access */
-	struct want_nodes nodes;             /* likewise */
-	size_t n_internet;
-	const struct want_gateway *internet; /* likewise */
-	bool has_targets;                    /* likewise */
+	bool records_flows; /* as in the last ACTION_FORWARD */
 	/* The peer list is complete, so io/ may remove kernel entries that are not in it. */
 	bool peers_known;
 	/* The last pod list that we passed to io/ included a pod that must be cut off from the

@@ -101,8 +101,7 @@ static void add_warning(struct status_ctx *ctx, Weft__Local__Status *report,
 
 void report_ports(struct status_ctx *ctx, Weft__Local__Status *report)
 {
-	const struct ports_report *kernel = ctx->access->report ? &ctx->access->report->ports
-								: NULL;
+	struct port_range taken = ctx->access->claims.taken;
 	bool is_known = ctx->access->want.is_complete;
 
 	report->publications = out_list(ctx->out, ctx->view->config.n_access);
@@ -115,10 +114,10 @@ void report_ports(struct status_ctx *ctx, Weft__Local__Status *report)
 	if (*report->unrouted)
 		report_add(ctx, report,
 			   (struct fault_draft){ FAULT_UNROUTED, .detail = report->unrouted });
-	if (kernel && kernel->taken_port)
+	if (taken.first)
 		report_add(ctx, report,
-			   (struct fault_draft){
-				   FAULT_PUBLISHED_TAKEN, ctx->settings->name,
-				   .detail = out_text(ctx->out, "%u/%s", kernel->taken_port,
-						      protocol_name(kernel->taken_protocol)) });
+			   (struct fault_draft){ FAULT_PUBLISHED_TAKEN, ctx->settings->name,
+						 .detail =
+							 out_text(ctx->out, "%u/%s", taken.first,
+								  protocol_name(taken.protocol)) });
 }

@@ -1,10 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Configures the kernel as struct want_access says (access.h).
- *
- * A pass reads the kernel's current state and corrects whatever differs from the desired state. We
- * run one for each part that is in use, or may have left links, routes or rules behind.
- */
+/* Runs a pass for each part that is in use, or may have left links, routes or rules behind. */
 #include "io/access/private.h"
 
 #include <errno.h>
@@ -12,97 +7,310 @@
 #include "base/xalloc.h"
 #include "log/log.h"
 
-struct access_io *access_io_new(struct netlink *route, struct netlink *filter)
+static const enum access_part part_of_subject[SUBJECTS] = {
+	[SUBJECT_ROUTES] = ACCESS_PART_ROUTING,  [SUBJECT_NODES] = ACCESS_PART_ROUTING,
+	[SUBJECT_FRONT] = ACCESS_PART_ROUTING,   [SUBJECT_PUBLISH] = ACCESS_PART_ROUTING,
+	[SUBJECT_CLIENTS] = ACCESS_PART_CLIENTS, [SUBJECT_MULTICAST] = ACCESS_PART_MULTICAST,
+};
+
+struct access_io *access_io_new(struct netlink *route, struct ruleset *ruleset)
 {
 	struct access_io io = {
 		.route = route,
-		.filter = filter,
+		.ruleset = ruleset,
 		.wg.nl = NETLINK_CLOSED,
-		/* Run each part's pass at least once, to remove anything that the agent left in
-		 * the kernel before a restart. */
+		/* Run each part's pass at least once, to remove anything that the agent left in the
+		 * kernel before a restart. */
 		.is_active = { true, true, true },
-		.hub_wiring = { NFPROTO_NETDEV, "weft-clients" },
-		.hub_rules = { NFPROTO_INET, "weft-clients" },
-		.gateway_rules = { NFPROTO_INET, "weft-routes" },
-		.nodes_rules = { NFPROTO_INET, "weft-nodes" },
-		.ports_rules = { NFPROTO_INET, "weft-ports" },
-		.copier_wiring = { NFPROTO_NETDEV, "weft-multicast" },
-		.copier_rules = { NFPROTO_INET, "weft-multicast" },
+		.stale_flows = stale_flows_new(),
 	};
 
 	return xmemdup(&io, sizeof(io));
 }
 
+static void forget_ports(struct access_io *io)
+{
+	bitmap_done(&io->in_use.tcp);
+	bitmap_done(&io->in_use.udp);
+	io->in_use = (struct ports_in_use){ 0 };
+	io->found_open.n = io->found_spared.n = 0;
+	io->news.in_use = NULL;
+}
+
 void access_io_free(struct access_io *io)
 {
+	forget_ports(io);
+	free(io->found_open.items);
+	free(io->found_spared.items);
+	stale_flows_free(io->stale_flows);
 	netlink_close(&io->wg.nl);
 	free(io);
 }
 
-bool access_io_is_active(const struct access_io *io)
+/* ---- what the rules and the core must know of the host */
+
+static struct prefix_list list_lans(struct arena *arena, const struct rtnl_addresses *own)
 {
-	return io->is_active[ACCESS_PART_CLIENTS] || io->is_active[ACCESS_PART_ROUTING] ||
-	       io->is_active[ACCESS_PART_MULTICAST];
+	struct ip_prefix *items = arena_array(arena, own->n, sizeof(*items));
+	struct prefix_list list = { 0, items };
+
+	for (size_t i = 0; i < own->n; i++) {
+		struct ip_prefix lan = { own->items[i].ip, own->items[i].len };
+
+		lan.ip = ip_prefix_first(lan);
+		if (list.n == 0 || !ip_prefix_eq(items[list.n - 1], lan))
+			items[list.n++] = lan;
+	}
+	return list;
+}
+
+static struct address_list list_nodes(struct access_pass *pass, struct access_report *report)
+{
+	const struct want_nodes *nodes = &pass->want->nodes;
+	uint32_t *items = arena_array(pass->arena, nodes->n, sizeof(*items));
+	struct address_list list = { 0, items };
+
+	for (size_t i = 0; i < nodes->n; i++)
+		if (gateway_is_shadowed(pass, &nodes->items[i]))
+			report->shadowed[report->n_shadowed++] = ip_to4(&nodes->items[i].prefix.ip);
+		else
+			items[list.n++] = ip_to4(&nodes->items[i].prefix.ip);
+	return list;
+}
+
+static void want_rules(struct access_pass *pass)
+{
+	struct access_io *io = pass->io;
+	struct rtnl_addresses own = { 0 };
+
+	if (pass->want->n_routes > 0 || pass->want->front.is_used)
+		(void)rtnl_list_addresses(io->route, &own, access_error(pass));
+	ruleset_want_access(io->ruleset, pass->want, list_lans(pass->arena, &own),
+			    list_nodes(pass, &io->report));
+	stale_flows_follow(io->stale_flows, pass->want, &own);
+	free(own.items);
+}
+
+static void read_ports(struct access_pass *pass)
+{
+	const struct want_front *front = &pass->want->front;
+	struct access_io *io = pass->io;
+
+	forget_ports(io);
+	if (!front->is_listed || front->n_publications == 0)
+		return;
+	if (front->is_undecided && ruleset_read_claims(io->ruleset, &io->found_open,
+						       &io->found_spared, access_error(pass)) < 0)
+		return;
+	io->in_use.serial = pass->want->serial;
+	io->in_use.open = (struct port_list){ io->found_open.n, io->found_open.items };
+	io->in_use.spared = (struct port_list){ io->found_spared.n, io->found_spared.items };
+	host_list_servers("tcp", &io->in_use.tcp);
+	host_list_servers("udp", &io->in_use.udp);
+	io->news.in_use = &io->in_use;
+}
+
+/* ---- a pass */
+
+static bool is_wanted(const struct want_access *want, enum access_part part)
+{
+	if (part == ACCESS_PART_CLIENTS)
+		return want->n_clients > 0;
+	if (part == ACCESS_PART_MULTICAST)
+		return want->n_multicasts > 0;
+	return want->n_routes > 0 || want->is_host_open || want->nodes.n > 0 ||
+	       want->nodes.is_partial || want->front.is_used;
 }
 
 static bool read_links(struct access_pass *pass)
 {
-	return pass->links.n > 0 || rtnl_list_links(pass->io->route, &pass->links, &pass->err) == 0;
+	return rtnl_list_links(pass->io->route, pass->links, access_error(pass)) == 0;
 }
 
-void access_io_pass(struct access_io *io, const struct want_access *want, uint32_t table_flags,
-		    struct access_report *ret)
+static void prepare_parts(struct access_pass parts[static ACCESS_PARTS])
 {
-	const size_t n_wanted[] = { want->n_clients,
-				    want->n_routes + want->is_host_open + want->nodes.n +
-					    want->nodes.is_partial + want->front.is_used,
-				    want->n_multicasts };
-	SCOPED_ARENA(arena);
-	struct access_pass pass = { io, want, .arena = &arena };
+	struct access_io *io = parts->io;
 
-	memset(ret, 0, sizeof(*ret));
-	io->table_flags = table_flags;
-	for (enum access_part part = 0; part < ACCESS_PARTS; part++) {
-		if (n_wanted[part] == 0 && !io->is_active[part])
-			continue;
-		pass.err = (struct err){ 0 };
-		if (part == ACCESS_PART_ROUTING) {
-			ports_pass(&pass, &ret->ports);
-			gateway_pass(&pass);
-			nodes_pass(&pass, ret);
-		} else if (part == ACCESS_PART_CLIENTS && read_links(&pass)) {
-			hub_pass(&pass, ret);
-		} else if (part == ACCESS_PART_MULTICAST && read_links(&pass)) {
-			copier_pass(&pass);
-		}
-		io->is_active[part] = n_wanted[part] > 0 || pass.err.code;
-		if (pass.err.code)
-			snprintf(ret->error[part], sizeof(ret->error[part]), "%.*s", TEXT_LEN_MAX,
-				 ERR_TEXT(&pass.err));
+	if (io->is_active[ACCESS_PART_CLIENTS] && read_links(&parts[ACCESS_PART_CLIENTS]))
+		hub_prepare(&parts[ACCESS_PART_CLIENTS], &io->report);
+	if (io->is_active[ACCESS_PART_MULTICAST] && read_links(&parts[ACCESS_PART_MULTICAST]))
+		copier_prepare(&parts[ACCESS_PART_MULTICAST]);
+	if (io->is_active[ACCESS_PART_ROUTING])
+		gateway_follow_paths(&parts[ACCESS_PART_ROUTING]);
+}
+
+static void fail_if_active(struct access_pass parts[static ACCESS_PARTS], enum access_part part,
+			   const struct err *err)
+{
+	if (parts->io->is_active[part])
+		*access_error(&parts[part]) = *err;
+}
+
+static void open_parts(struct access_pass parts[static ACCESS_PARTS])
+{
+	struct access_io *io = parts->io;
+	struct err err = { 0 };
+
+	if (!io->is_active[ACCESS_PART_CLIENTS] && !io->is_active[ACCESS_PART_MULTICAST] &&
+	    !ruleset_wiring_is_due(io->ruleset))
+		return;
+	if (rtnl_list_links(io->route, parts->links, &err) < 0 ||
+	    ruleset_wire(io->ruleset, parts->links, &err) < 0) {
+		fail_if_active(parts, ACCESS_PART_CLIENTS, &err);
+		fail_if_active(parts, ACCESS_PART_MULTICAST, &err);
 	}
-	free(pass.links.items);
+	hub_open(&parts[ACCESS_PART_CLIENTS]);
+	copier_open(&parts[ACCESS_PART_MULTICAST]);
 }
 
-/* Updates our routes to follow the current path to each gateway node. Errors are ignored here,
- * because the next access_io_pass() reports them. */
-void access_io_follow_paths(struct access_io *io, const struct want_access *want)
+static void write_rules(struct access_pass parts[static ACCESS_PARTS])
+{
+	struct access_io *io = parts->io;
+	const struct ruleset_settings *settings = ruleset_settings(io->ruleset);
+	struct err err = { 0 };
+	int result = ruleset_commit(io->ruleset, &err);
+
+	io->is_applied = result != -EAGAIN;
+	for (enum access_part part = 0; err.code && part < ACCESS_PARTS; part++)
+		fail_if_active(parts, part, &err);
+	if (result == 0) {
+		stale_flows_note_written(io->stale_flows, io->ruleset);
+		open_parts(parts);
+	}
+	for (enum ruleset_subject subject = SUBJECT_ROUTES; subject <= SUBJECT_MULTICAST; subject++)
+		(void)features_check(settings, subject,
+				     access_error(&parts[part_of_subject[subject]]));
+	if (io->is_applied && !(settings->held & 1u << SUBJECT_PUBLISH))
+		io->report.ports_version = io->want->front.version;
+}
+
+static void run_pass(struct access_io *io)
+{
+	struct access_pass parts[ACCESS_PARTS];
+	struct rtnl_links links = { 0 };
+	SCOPED_ARENA(arena);
+
+	memset(&io->report, 0, sizeof(io->report));
+	for (enum access_part part = 0; part < ACCESS_PARTS; part++) {
+		parts[part] = (struct access_pass){ io, io->want, &links, &arena };
+		io->is_active[part] |= is_wanted(io->want, part);
+	}
+	prepare_parts(parts);
+	want_rules(&parts[ACCESS_PART_ROUTING]);
+	read_ports(&parts[ACCESS_PART_ROUTING]);
+	write_rules(parts);
+	for (enum access_part part = 0; part < ACCESS_PARTS; part++) {
+		if (io->is_applied)
+			io->is_active[part] = is_wanted(io->want, part) || parts[part].err.code;
+		if (parts[part].err.code)
+			snprintf(io->report.error[part], TEXT_LEN_MAX + 1, "%.*s", TEXT_LEN_MAX,
+				 ERR_TEXT(&parts[part].err));
+	}
+	if (*io->report.error[ACCESS_PART_CLIENTS])
+		io->report.n_handshakes = 0;
+	io->is_due = !io->is_applied;
+	io->has_news = true;
+	free(links.items);
+}
+
+void access_io_want(struct access_io *io, const struct want_access *want)
+{
+	io->want = want;
+	run_pass(io);
+}
+
+/* Errors of the routes alone are ignored, because the next whole pass reports them. */
+void access_io_follow(struct access_io *io)
 {
 	SCOPED_ARENA(arena);
 
-	if (want->n_routes > 0 || want->nodes.n > 0 || want->front.has_entries)
-		gateway_follow_paths(&(struct access_pass){ io, want, .arena = &arena });
+	if (!io->want)
+		return;
+	if (io->is_due || ruleset_wiring_is_due(io->ruleset))
+		run_pass(io);
+	else if (io->want->n_gateways > 0)
+		gateway_follow_paths(&(struct access_pass){ io, io->want, .arena = &arena });
 }
 
-int access_io_reset(struct netlink *route, struct netlink *filter, struct err *err)
+const struct access_news *access_io_pop_news(struct access_io *io, bool *ret_is_applied)
 {
-	struct access_io *io = access_io_new(route, filter);
-	struct access_report report;
+	if (!io->has_news)
+		return NULL;
+	io->has_news = false;
+	io->news.report = &io->report;
+	*ret_is_applied = io->is_applied;
+	return &io->news;
+}
 
-	access_io_pass(io, &(struct want_access){ 0 }, 0, &report);
+struct stale_flows *access_io_stale_flows(struct access_io *io)
+{
+	return io->stale_flows;
+}
+
+/* ---- noticing that a pass is due */
+
+bool access_io_check(struct access_io *io)
+{
+	for (enum access_part part = 0; io->want && part < ACCESS_PARTS; part++)
+		if (io->is_active[part])
+			return io->is_due = true;
+	return false;
+}
+
+/* A link that we fail to bring up is announced after each attempt, so while a part has an error,
+ * only the deletion of a link counts. */
+static bool is_link_of_interest(const struct access_io *io, const struct nlmsghdr *message)
+{
+	struct rtnl_link link;
+
+	if (!rtnl_read_link(message, &link))
+		return false;
+	if (rtnl_is_host_veth(link.name))
+		return io->is_active[ACCESS_PART_CLIENTS] || io->is_active[ACCESS_PART_MULTICAST];
+	return message->nlmsg_type == RTM_DELLINK || (!*io->report.error[ACCESS_PART_CLIENTS] &&
+						      !*io->report.error[ACCESS_PART_MULTICAST]);
+}
+
+static bool is_of_interest(const struct access_io *io, const struct nlmsghdr *message)
+{
+	switch (message->nlmsg_type) {
+	case RTM_NEWLINK:
+	case RTM_DELLINK:
+		return is_link_of_interest(io, message);
+	case RTM_NEWROUTE:
+	case RTM_DELROUTE:
+		return io->want->nodes.n > 0 || gateway_owns_route(message);
+	case RTM_NEWADDR:
+	case RTM_DELADDR:
+	case RTM_NEWRULE:
+	case RTM_DELRULE:
+		return io->is_active[ACCESS_PART_ROUTING];
+	default:
+		return false;
+	}
+}
+
+bool access_io_notify(struct access_io *io, const struct nlmsghdr *message)
+{
+	return io->want && is_of_interest(io, message) && access_io_check(io);
+}
+
+int access_io_reset(struct netlink *route, struct err *err)
+{
+	static const struct want_access nothing;
+	struct access_io *io = access_io_new(route, NULL);
+	struct access_pass parts[ACCESS_PARTS];
+	struct rtnl_links links = { 0 };
+	SCOPED_ARENA(arena);
+
+	for (enum access_part part = 0; part < ACCESS_PARTS; part++)
+		parts[part] = (struct access_pass){ io, &nothing, &links, &arena };
+	prepare_parts(parts);
+	free(links.items);
 	access_io_free(io);
 	for (enum access_part part = 0; part < ACCESS_PARTS; part++)
-		if (*report.error[part])
-			return err_refuse(err, EIO, "%s", report.error[part]);
+		if (parts[part].err.code)
+			return err_refuse(err, EIO, "%s", ERR_TEXT(&parts[part].err));
 	return 0;
 }
 

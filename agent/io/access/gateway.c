@@ -1,15 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Sends pod traffic for an outside network through that network's gateway node. An nftables rule
- * marks a packet if its pod is allowed to use a route to the destination:
- *
- *   MARK_TO_GATEWAY  on the pod's node. An ip rule sends it to our routing table, whose routes copy
- *                    the node's current path to each gateway, with its encryption and its MTU.
- *   MARK_AT_GATEWAY  on the gateway. Table inet weft and the host's firewall let only such packets
- *                    pass from the overlay to the outside, or to the host itself.
- *
- * Only a flow's original direction is marked, so replies from a host port return the way the
- * request came. The mark is cleared before a tunnel can copy it to the outer packet.
+ * Keeps the routing table that leads to gateways: the nodes behind which lie an outside network,
+ * the internet, or a Kubernetes Node's own address. Ip rules send a packet there if nftables has
+ * marked it (ruleset/rules_routes.c). The routes copy the node's current path to each gateway, with
+ * its encryption and its MTU.
  */
 #include "io/access/private.h"
 
@@ -26,6 +20,7 @@ enum {
 	METRIC_VIA = 1,
 	METRIC_REFUSAL = 2,
 	METRIC_NODE = 3,
+	NETWORK_LEN_MIN = 2, /* a VPN replaces the default route by two routes of length 1 */
 };
 
 static bool is_served(const struct want_access *want, const struct want_access_route *route)
@@ -54,6 +49,13 @@ static void decode_route(void *list, const struct nlmsghdr *message)
 	if (rtnl_read_route(message, &route) && route.table == ROUTING_TABLE &&
 	    route.protocol == RTNL_PROTOCOL_WEFT)
 		add_route(list, route);
+}
+
+bool gateway_owns_route(const struct nlmsghdr *message)
+{
+	struct rtnl_route route;
+
+	return rtnl_read_route(message, &route) && route.table == ROUTING_TABLE;
 }
 
 static struct route_list read_routes(struct access_pass *pass)
@@ -100,13 +102,21 @@ static void add_way_to(struct access_pass *pass, const struct want_gateway *gate
 	add_route(to, route);
 }
 
+bool gateway_is_shadowed(struct access_pass *pass, const struct want_gateway *node)
+{
+	struct rtnl_route route;
+
+	return rtnl_match_route(pass->io->route, node->prefix.ip, &route, NULL) == 0 &&
+	       route.dst.len >= NETWORK_LEN_MIN;
+}
+
 static void add_nodes(struct access_pass *pass, const struct route_list *have,
 		      struct route_list *to)
 {
 	const struct want_nodes *nodes = &pass->want->nodes;
 
 	for (size_t i = 0; i < nodes->n; i++)
-		if (!nodes_is_shadowed(pass, &nodes->items[i]))
+		if (!gateway_is_shadowed(pass, &nodes->items[i]))
 			add_way_to(pass, &nodes->items[i], METRIC_NODE, to);
 	for (size_t i = 0; nodes->is_partial && i < have->n; i++)
 		if (have->items[i].metric == METRIC_NODE &&
@@ -273,200 +283,4 @@ void gateway_follow_paths(struct access_pass *pass)
 	(void)netlink_batch_finish(&batch, access_error(pass));
 	free(have.items);
 	free(wanted.items);
-}
-
-/* ---- the nftables rules that mark packets */
-
-static struct nftnl_rule *match_mark(const struct table_draft *draft, uint32_t mark)
-{
-	struct nftnl_rule *rule = table_new_rule(draft);
-
-	nft_match_mark(rule, mark);
-	return rule;
-}
-
-static const char *clients_set(uint8_t len)
-{
-	return len == 4 ? "clients" : "clients6";
-}
-
-/* Adds the set of pods that may use a route, and returns its name. The name is derived from the
- * prefix, so that a restarted agent finds the same set. */
-static const char *add_pods(struct table_draft *draft, const struct want_access_route *route)
-{
-	const struct ip_prefix *prefix = &route->gateway.prefix;
-	char *name = arena_printf(draft->pass->arena, "to_%s_%u",
-				  text_ip(TEXT_BUF(IP), prefix->ip.b, prefix->ip.len), prefix->len);
-
-	for (char *colon; (colon = strchr(name, ':'));)
-		*colon = '.';
-	table_add_set(draft, name, route->pods, prefix->ip.len);
-	return name;
-}
-
-/* Marks the packets that may use a route. `links` is the name prefix of their input devices. */
-static void add_marking(struct table_draft *draft, const struct want_access_route *route,
-			const char *pods, const char *links)
-{
-	bool is_here = route->gateway.state == GATEWAY_HERE;
-	struct nftnl_rule *rule = table_new_rule(draft);
-
-	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, route->gateway.prefix);
-	nft_match_links(rule, NFT_META_IIFNAME, NFT_CMP_EQ, links);
-	nft_load_address(rule, IP_SADDR, route->gateway.prefix.ip.len, NFT_REG_1);
-	nft_look_up(rule, pods, false);
-	nft_set_mark(rule, is_here ? MARK_AT_GATEWAY : MARK_TO_GATEWAY);
-	table_add_verdict(draft, rule, NF_ACCEPT, "this pod may use the route");
-}
-
-/* Lets pods reach the node's own LANs directly, even where a route covers them. WireGuard clients
- * are not on those LANs, so they always use the route. */
-static void add_own_lans(struct table_draft *draft, struct ip_prefix prefix,
-			 const struct rtnl_addresses *own)
-{
-	for (size_t i = 0; i < own->n; i++) {
-		struct ip_prefix lan = { own->items[i].ip, own->items[i].len };
-		struct nftnl_rule *rule;
-
-		lan.ip = ip_prefix_first(lan);
-		if (!ip_prefix_overlaps(lan, prefix))
-			continue;
-		rule = table_new_rule(draft);
-		nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, lan.len > prefix.len ? lan : prefix);
-		nft_load_address(rule, IP_SADDR, lan.ip.len, NFT_REG_1);
-		nft_look_up(rule, clients_set(lan.ip.len), true);
-		table_add_verdict(draft, rule, NF_ACCEPT, "this node's own LAN wins");
-	}
-}
-
-static void add_route_rules(struct table_draft *draft, const struct want_access_route *route,
-			    const struct rtnl_addresses *own)
-{
-	const char *pods = add_pods(draft, route);
-
-	if (route->gateway.state == GATEWAY_HERE) {
-		add_marking(draft, route, pods, "weft-");
-		return;
-	}
-	add_own_lans(draft, route->gateway.prefix, own);
-	add_marking(draft, route, pods, "wf");
-}
-
-/* The sender's node needs no mark, because this host's address is in the pod range. */
-static void add_open_host(struct table_draft *draft, uint8_t len)
-{
-	const struct want_access *want = draft->pass->want;
-	const char *set = len == 4 ? "open_to" : "open_to6";
-	struct nftnl_rule *rule = table_new_rule(draft);
-
-	table_add_set(draft, set, want->open_to, len);
-	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ,
-			 ip_prefix_of_host(access_pod_address(want, want->overlay_ip, len)));
-	nft_load_address(rule, IP_SADDR, len, NFT_REG_1);
-	nft_look_up(rule, set, false);
-	nft_set_mark(rule, MARK_AT_GATEWAY);
-	table_add_verdict(draft, rule, NF_ACCEPT, "this pod may connect to the host");
-}
-
-/* Adds the chain that marks packets. It runs after DNAT, so that it sees a Service's real backend
- * address. A backend in the outside network is then reached through the gateway too. */
-static void add_markings(struct table_draft *draft, const struct rtnl_addresses *own)
-{
-	const struct want_access *want = draft->pass->want;
-	struct nftnl_rule *rule;
-
-	FOR_EACH_FAMILY (len, want)
-		table_add_set(draft, clients_set(len), want->client_addresses, len);
-	table_add_hook(draft, "choose", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_FILTER + 10);
-	rule = table_new_rule(draft);
-	nft_match_direction(rule, IP_CT_DIR_REPLY);
-	table_add_verdict(draft, rule, NF_ACCEPT, "answers go back as they came");
-	for (size_t i = 0; i < want->n_routes; i++)
-		if (is_served(want, &want->routes[i]))
-			add_route_rules(draft, &want->routes[i], own);
-	FOR_EACH_FAMILY (len, want)
-		if (want->is_host_open && want->overlay_ip != 0)
-			add_open_host(draft, len);
-}
-
-static void add_unmarking(struct table_draft *draft, uint32_t mark)
-{
-	struct nftnl_rule *rule = match_mark(draft, mark);
-
-	nft_set_mark(rule, MARK_NONE);
-	table_add_verdict(draft, rule, NF_ACCEPT, "the mark has done its work");
-}
-
-/* Cuts off existing flows of a pod that has lost access to the route. Table inet weft would not,
- * because it checks only the first packet of a flow. */
-static void add_refusal(struct table_draft *draft, struct ip_prefix prefix)
-{
-	struct nftnl_rule *rule = table_new_rule(draft);
-
-	nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, prefix);
-	nft_match_links(rule, NFT_META_IIFNAME, NFT_CMP_EQ, "weft-");
-	table_add_verdict(draft, rule, NF_DROP, "this pod may no longer use the route");
-}
-
-/* Accepts the packets that need no route to reach the network behind a gateway. */
-static void add_exemptions(struct table_draft *draft)
-{
-	struct nftnl_rule *rule = table_new_rule(draft);
-
-	nft_match_direction(rule, IP_CT_DIR_REPLY);
-	table_add_verdict(draft, rule, NF_ACCEPT, "answers");
-	rule = table_new_rule(draft);
-	nft_match_ct_bits(rule, NFT_CT_STATUS, IPS_DST_NAT, true);
-	table_add_verdict(draft, rule, NF_ACCEPT, "a published port or a Service");
-}
-
-/* Chain `finish` runs after all other filters, and clears the marks. It first drops packets that
- * are marked for a gateway but are not leaving through one of Weft's tunnels. They would otherwise
- * leak through the default route whenever our ip rule is removed, as systemd-networkd does when it
- * starts. */
-static void add_checks(struct table_draft *draft)
-{
-	const struct want_access *want = draft->pass->want;
-	struct nftnl_rule *rule;
-
-	table_add_hook(draft, "finish", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER + 2000);
-	rule = match_mark(draft, MARK_TO_GATEWAY);
-	nft_match_links(rule, NFT_META_OIFNAME, NFT_CMP_NEQ, "weft-");
-	table_add_verdict(draft, rule, NF_DROP, "a route's packets leave only through its gateway");
-	add_unmarking(draft, MARK_TO_GATEWAY);
-	add_unmarking(draft, MARK_AT_GATEWAY);
-	add_exemptions(draft);
-	for (size_t i = 0; i < want->n_routes; i++)
-		if (want->routes[i].gateway.state == GATEWAY_HERE)
-			add_refusal(draft, want->routes[i].gateway.prefix);
-	table_add_hook(draft, "keep_out", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER);
-	table_add_verdict(draft, match_mark(draft, MARK_TO_GATEWAY), NF_DROP,
-			  "this node only has the same address");
-}
-
-void gateway_add_rules(struct table_draft *draft, const struct rtnl_addresses *own)
-{
-	add_markings(draft, own);
-	if (draft->pass->want->front.is_used)
-		front_add_rules(draft, own);
-	add_checks(draft);
-}
-
-void gateway_pass(struct access_pass *pass)
-{
-	struct access_table *table = &pass->io->gateway_rules;
-	bool had_exit = table_has_chain(pass, table, "exit");
-	struct rtnl_addresses own = { 0 };
-
-	gateway_follow_paths(pass);
-	if (pass->want->n_routes == 0 && !pass->want->is_host_open && !pass->want->front.is_used) {
-		table_remove(pass, table);
-	} else if (rtnl_list_addresses(pass->io->route, &own, access_error(pass)) == 0) {
-		struct table_draft draft = table_begin(pass, table);
-
-		gateway_add_rules(&draft, &own);
-		table_commit(&draft);
-	}
-	front_end_stale_flows(pass, had_exit);
-	free(own.items);
 }

@@ -55,6 +55,7 @@ static int open_sockets(struct dataplane *dp, struct err *err)
 
 int dataplane_new(struct log *log, struct dataplane **ret, struct err *err)
 {
+	static const struct want_access unknown;
 	struct dataplane *dp = xcalloc(1, sizeof(*dp));
 	int result;
 
@@ -64,6 +65,8 @@ int dataplane_new(struct log *log, struct dataplane **ret, struct err *err)
 	dp->route = dp->filter = dp->wg.socket.nl = NETLINK_CLOSED;
 	dp->route_monitor = dp->filter_monitor = dp->ahead.nl = NETLINK_CLOSED;
 	dp->ruleset = ruleset_new(log, &dp->filter, &dp->filter_monitor);
+	dp->access_io = access_io_new(&dp->route, dp->ruleset);
+	dp->access = &unknown;
 	result = open_sockets(dp, err);
 	if (result < 0) {
 		dataplane_free(dp);
@@ -93,6 +96,7 @@ void dataplane_free(struct dataplane *dp)
 	netlink_close(&dp->wg.socket.nl);
 	dataplane_wg_forget_peers(&dp->wg.device);
 	free(dp->wg.moves.runs);
+	access_io_free(dp->access_io);
 	ruleset_free(dp->ruleset);
 	pod_table_replace(&dp->pods, 0, NULL);
 	port_mappings_done(&dp->ports.mappings);
@@ -138,6 +142,34 @@ void dataplane_want(struct dataplane *dp, const struct forward *forward)
 	pod_table_replace(&dp->pods, forward->n_pods, forward->pods);
 	dp->is_known = false;
 	dataplane_schedule(dp, DATAPLANE_DUE_NODE);
+}
+
+static bool has_same_gateways(const struct want_access *a, const struct want_access *b)
+{
+	for (size_t i = 0; i < a->n_gateways && i < b->n_gateways; i++)
+		if (!ip_prefix_eq(a->gateways[i].prefix, b->gateways[i].prefix) ||
+		    a->gateways[i].state != b->gateways[i].state ||
+		    a->gateways[i].ip != b->gateways[i].ip)
+			return false;
+	return a->n_gateways == b->n_gateways && a->nodes.is_partial == b->nodes.is_partial;
+}
+
+/* Gateways decide WireGuard's allowed IPs, and where forwarding is on, which takes an audit. A pass
+ * follows in any case, because io/access commits whatever else the ruleset had pending. */
+void dataplane_want_access(struct dataplane *dp, const struct want_access *want)
+{
+	if (!has_same_gateways(dp->access, want)) {
+		dp->is_known = false;
+		dataplane_schedule(dp, DATAPLANE_DUE_NODE);
+	}
+	dataplane_schedule(dp, DATAPLANE_DUE_CHANGES);
+	dp->access = want;
+	access_io_want(dp->access_io, want);
+}
+
+bool dataplane_check_access(struct dataplane *dp)
+{
+	return access_io_check(dp->access_io);
 }
 
 /* Adds a pod that is about to be attached. Its host veth does not exist yet, so the ifindex stays 0
@@ -483,6 +515,9 @@ bool dataplane_pass(struct dataplane *dp, struct kernel_report *ret)
 	audit = audit || !run_changes(&pass);
 	if (audit)
 		run_audit(&pass);
+	if (audit)
+		(void)access_io_check(dp->access_io);
+	access_io_follow(dp->access_io);
 	forget_changes(dp);
 	dataplane_wg_confirm(&pass);
 	dp->due = pass.again && pass.failed == 0 ? DATAPLANE_DUE_AUDIT : DATAPLANE_DUE_NOTHING;
@@ -505,9 +540,9 @@ struct netlink *dataplane_route_socket(struct dataplane *dp)
 	return &dp->route;
 }
 
-struct netlink *dataplane_filter_socket(struct dataplane *dp)
+struct access_io *dataplane_access_io(struct dataplane *dp)
 {
-	return &dp->filter;
+	return dp->access_io;
 }
 
 struct ruleset *dataplane_ruleset(struct dataplane *dp)

@@ -31,6 +31,7 @@
 #include "base/err.h"
 #include "core/api/action.h"
 #include "core/api/event.h"
+#include "io/access/access.h"
 #include "io/netlink/netlink.h"
 #include "weft/ebpf.h"
 
@@ -54,6 +55,12 @@ void dataplane_want(struct dataplane *dp, const struct forward *forward);
  * answered. */
 void dataplane_want_pod(struct dataplane *dp, const struct attach_pod *pod);
 void dataplane_forget_pod(struct dataplane *dp, const char *host_if);
+
+/* Applies the state of ACTION_ACCESS at once, and schedules a pass for the rest. */
+void dataplane_want_access(struct dataplane *dp, const struct want_access *want);
+/* Makes the next pass look at what the kernel does not announce about clients and published ports.
+ * Returns false if none of the features of io/access is in use. */
+bool dataplane_check_access(struct dataplane *dp);
 
 enum dataplane_due {
 	DATAPLANE_DUE_NOTHING,
@@ -143,9 +150,9 @@ uint32_t dataplane_transport_index(const struct dataplane *dp, enum transport tr
 /* Returns TRANSPORT_WG for the WireGuard device, and TRANSPORT_TUNNEL for any other link. */
 enum transport dataplane_transport_of(const struct dataplane *dp, uint32_t ifindex);
 
-/* These let other modules share our sockets and ruleset, on the event loop's thread only. */
+/* These let other modules share our socket and ruleset, on the event loop's thread only. */
 struct netlink *dataplane_route_socket(struct dataplane *dp);
-struct netlink *dataplane_filter_socket(struct dataplane *dp);
+struct access_io *dataplane_access_io(struct dataplane *dp);
 struct ruleset *dataplane_ruleset(struct dataplane *dp);
 
 /* ---- removing everything (reset.c) */

@@ -507,6 +507,6 @@ void dataplane_repair_devices(struct dataplane_pass *pass)
 		repair_device(pass, underlay);
 	if (default_oif != 0 && default_oif != underlay)
 		repair_device(pass, default_oif);
-	for (size_t i = 0; i < dp->want.n_gateways; i++)
-		repair_devices_of_route(pass, dp->want.gateways[i].prefix);
+	for (size_t i = 0; i < dp->access->n_routes; i++)
+		repair_devices_of_route(pass, dp->access->routes[i].gateway.prefix);
 }

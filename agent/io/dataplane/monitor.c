@@ -371,6 +371,10 @@ static void on_rtnetlink(struct dataplane *dp, const struct nlmsghdr *message,
 {
 	uint16_t type = message->nlmsg_type;
 
+	if (message->nlmsg_pid != dp->route.portid && access_io_notify(dp->access_io, message)) {
+		dataplane_schedule(dp, DATAPLANE_DUE_CHANGES);
+		news->drift = true;
+	}
 	if (type == RTM_NEWLINK || type == RTM_DELLINK)
 		on_link(dp, message, news);
 	else if (message->nlmsg_pid == dp->route.portid)

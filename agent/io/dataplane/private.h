@@ -303,6 +303,8 @@ struct dataplane {
 	struct netlink route_monitor, filter_monitor;
 	int epoll;
 	struct ruleset *ruleset;
+	struct access_io *access_io;
+	const struct want_access *access; /* never NULL */
 	struct dataplane_ports ports;
 	struct dataplane_wg wg;
 	struct ebpf *ebpf;    /* NULL unless weft-fast has supplied its programs */

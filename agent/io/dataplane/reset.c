@@ -10,6 +10,7 @@
 #include "io/dataplane/dataplane.h"
 
 #include <errno.h>
+#include <linux/netfilter.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -18,7 +19,6 @@
 #include "io/access/access.h"
 #include "io/dataplane/private.h"
 #include "io/firewall/firewall.h"
-#include "io/flows/flows.h"
 #include "io/nft/nft.h"
 #include "io/ruleset/ruleset.h"
 #include "io/trace/trace.h"
@@ -312,11 +312,11 @@ static bool switch_forwarding_off(struct reset *reset)
 
 /* ---- removing our nftables table, firewall rules and eBPF filters */
 
-static int delete_table(struct reset *reset, struct err *err)
+static int delete_table(struct reset *reset, uint8_t family, struct err *err)
 {
 	struct netlink_batch batch = nft_begin(&reset->filter, NFT_ANY_GENERATION);
 
-	nft_put_table(&batch, NFT_MSG_DELTABLE, 0);
+	nft_put_in(&batch, NFT_MSG_DELTABLE, 0, family, NULL);
 	netlink_batch_tolerate(&batch, ENOENT);
 	return nft_commit(&batch, err);
 }
@@ -325,12 +325,14 @@ static void remove_table(struct reset *reset, struct counts *removed)
 {
 	struct ruleset_items items = { 0 };
 	struct err err = { 0 };
-	int result = ruleset_read_items(&reset->filter, &items, &err);
+	int result = ruleset_read_items(&reset->filter, NFPROTO_INET, &items, &err);
 	bool exists = ruleset_items_find(&items, NFT_ITEM_TABLE, NFT_TABLE) != NULL;
 
 	ruleset_items_done(&items);
 	if (result < 0)
 		log_failure(reset, "nftables", &err);
+	else if (delete_table(reset, NFPROTO_NETDEV, &err) < 0)
+		log_failure(reset, "nftables table netdev weft", &err);
 	if (result < 0 || !exists)
 		return;
 	reset->ret->found = true;
@@ -338,7 +340,7 @@ static void remove_table(struct reset *reset, struct counts *removed)
 		log_line(reset->log, LOG_ERR,
 			 "nftables table inet weft records where Weft enabled forwarding -> "
 			 "kept for the next reset");
-	else if (delete_table(reset, &err) < 0)
+	else if (delete_table(reset, NFPROTO_INET, &err) < 0)
 		log_failure(reset, "nftables table inet weft", &err);
 	else
 		removed->table = true;
@@ -386,11 +388,9 @@ void dataplane_reset(struct log *log, struct dataplane_reset *ret)
 		log_failure(&reset, "the kernel", &err);
 	} else {
 		/* This goes first, because it finds its ip rules by their routes. */
-		if (access_io_reset(&reset.route, &reset.filter, &err) < 0)
+		if (access_io_reset(&reset.route, &err) < 0)
 			log_failure(&reset, "clients, routes and multicast", &err);
 		remove_links_and_routes(&reset, &removed);
-		if (flows_table_remove(&reset.filter, &err) < 0)
-			log_failure(&reset, "the recording of flows", &err);
 		log_foreign_links(&reset);
 		close_firewalls(&reset);
 		nftrace_sweep(&reset.filter);

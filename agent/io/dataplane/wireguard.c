@@ -110,24 +110,13 @@ static bool find_gateway(const struct dataplane *dp, const struct want_gateway *
 	       nexthops->run_of(nexthops->nexthops, gateway->ip, ret);
 }
 
-/* Counts through the routes to LANs, the internet and Nodes. Returns NULL after the last. */
-static const struct want_gateway *route_at(const struct dataplane *dp, size_t i)
-{
-	if (i < dp->want.n_gateways)
-		return &dp->want.gateways[i];
-	i -= dp->want.n_gateways;
-	if (i < dp->want.n_internet)
-		return &dp->want.internet[i];
-	i -= dp->want.n_internet;
-	return i < dp->want.nodes.n ? &dp->want.nodes.items[i] : NULL;
-}
-
 static void add_routes_of(struct dataplane *dp, struct dataplane_wg_candidate peer)
 {
-	const struct want_gateway *route;
 	struct want_nexthop gateway;
 
-	for (size_t i = 0; (route = route_at(dp, i)); i++) {
+	for (size_t i = 0; i < dp->access->n_gateways; i++) {
+		const struct want_gateway *route = &dp->access->gateways[i];
+
 		peer.entry.allowed = route->prefix;
 		if (find_gateway(dp, route, &gateway) && gateway.hop == peer.hop)
 			add_candidate(&dp->wg.device, peer);
@@ -239,10 +228,11 @@ static enum claim claim_on(const struct comparison *c, const struct wg_entry *en
 	struct ip_prefix wanted;
 	struct want_nexthop nexthop;
 
-	for (size_t i = 0; route_at(dp, i); i++)
-		if (ip_prefix_eq(route_at(dp, i)->prefix, entry->allowed))
-			return claim_of_route(dp, route_at(dp, i), entry);
-	if (blocks.len == 32 && !prefix_has(dp->want.range, blocks.ip) && dp->want.nodes.is_partial)
+	for (size_t i = 0; i < dp->access->n_gateways; i++)
+		if (ip_prefix_eq(dp->access->gateways[i].prefix, entry->allowed))
+			return claim_of_route(dp, &dp->access->gateways[i], entry);
+	if (blocks.len == 32 && !prefix_has(dp->want.range, blocks.ip) &&
+	    dp->access->nodes.is_partial)
 		return CLAIMED_BY_OTHER; /* it may be the address of a Node that we will hear of */
 	if (!blocks.len || !nexthops->run_of(nexthops->nexthops, blocks.ip, &nexthop))
 		return UNCLAIMED;

@@ -26,11 +26,11 @@ struct purge {
 	const struct port_mappings *ports;
 	const struct conntrack_moves *moves;
 	struct conntrack_asked *asked;
+	struct conntrack_judge judge;
 };
 
 struct deletion {
-	bool (*goes)(void *arg, const struct conntrack_entry *entry);
-	void *arg;
+	struct purge purge;
 	uint8_t family; /* the address family being dumped */
 	struct netlink_batch batch;
 	struct err failure;
@@ -161,6 +161,16 @@ static bool has_label(const struct nlattr *labels, unsigned label)
 	return word >> label % (8 * sizeof(long)) & 1;
 }
 
+static bool is_purged(struct purge *purge, const struct conntrack_entry *entry)
+{
+	uint32_t pod = ip4_of(entry->server.ip, purge->prefix6);
+
+	if (!has_handshake(entry->server.protocol) && prefix_has(purge->asked->range, pod))
+		purge->asked->by_address[pod % ASKED_ADDRESSES] = true;
+	return is_stale(purge, entry->client, entry->server) ||
+	       (purge->judge.is_stale && purge->judge.is_stale(purge->judge.arg, entry));
+}
+
 static void visit_entry(void *arg, const struct nlmsghdr *entry)
 {
 	struct deletion *deletion = arg;
@@ -170,11 +180,11 @@ static void visit_entry(void *arg, const struct nlmsghdr *entry)
 	attr_table(entry, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
 	if (!attrs[CTA_TUPLE_ORIG]) /* a deletion without a tuple would flush the whole table */
 		return;
-	if (!deletion->goes(deletion->arg, &(struct conntrack_entry){
-						   decode_tuple(attrs[CTA_TUPLE_ORIG]),
-						   decode_tuple(attrs[CTA_TUPLE_REPLY]),
-						   has_label(attrs[CTA_LABELS], CT_LABEL_VISIT),
-						   has_label(attrs[CTA_LABELS], CT_LABEL_EXIT) }))
+	if (!is_purged(&deletion->purge,
+		       &(struct conntrack_entry){ decode_tuple(attrs[CTA_TUPLE_ORIG]),
+						  decode_tuple(attrs[CTA_TUPLE_REPLY]),
+						  has_label(attrs[CTA_LABELS], CT_LABEL_VISIT),
+						  has_label(attrs[CTA_LABELS], CT_LABEL_EXIT) }))
 		return;
 	message = set_family(deletion->family,
 			     netlink_batch_add(&deletion->batch, CTNETLINK | IPCTNL_MSG_CT_DELETE,
@@ -220,33 +230,18 @@ static int delete_entries(struct deletion deletion, bool ipv6, struct err *err)
 	return -err->code;
 }
 
-int conntrack_delete(bool (*goes)(void *arg, const struct conntrack_entry *entry), void *arg,
-		     struct err *err)
-{
-	return delete_entries((struct deletion){ goes, arg }, true, err);
-}
-
-static bool is_purged(void *arg, const struct conntrack_entry *entry)
-{
-	struct purge *purge = arg;
-	uint32_t pod = ip4_of(entry->server.ip, purge->prefix6);
-
-	if (!has_handshake(entry->server.protocol) && prefix_has(purge->asked->range, pod))
-		purge->asked->by_address[pod % ASKED_ADDRESSES] = true;
-	return is_stale(purge, entry->client, entry->server);
-}
-
 int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct prefix48 prefix6,
 		    const struct port_mappings *ports, const struct conntrack_moves *moves,
-		    struct conntrack_asked *asked, struct err *err)
+		    struct conntrack_judge judge, struct conntrack_asked *asked, struct err *err)
 {
-	struct purge purge = { n, addresses, prefix6, ports, moves, asked };
-	bool ipv6 = !prefix48_is_none(prefix6) || !prefix48_is_none(moves->prefix6);
+	struct purge purge = { n, addresses, prefix6, ports, moves, asked, judge };
+	bool ipv6 = judge.is_stale || !prefix48_is_none(prefix6) ||
+		    !prefix48_is_none(moves->prefix6);
 
 	for (size_t i = 0; i < ports->n; i++)
 		if (ports->items[i].ip.len == 16)
 			ipv6 = true;
-	return delete_entries((struct deletion){ is_purged, &purge }, ipv6, err);
+	return delete_entries((struct deletion){ purge }, ipv6, err);
 }
 
 /* Reads the flows of both families that have these status bits. */

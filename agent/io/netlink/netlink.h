@@ -666,6 +666,24 @@ struct conntrack_asked {
 	bool by_address[ASKED_ADDRESSES];
 };
 
+/* The addresses and ports of one direction of a flow, before this node applies any NAT. */
+struct conntrack_tuple {
+	struct ip ip, to_ip;
+	uint16_t port, to_port;
+	uint8_t protocol;
+};
+
+struct conntrack_entry {
+	struct conntrack_tuple client, server;
+	bool is_visit, is_exit; /* it has CT_LABEL_VISIT, or CT_LABEL_EXIT */
+};
+
+/* Names further entries to delete. `is_stale` may be NULL. */
+struct conntrack_judge {
+	bool (*is_stale)(void *arg, const struct conntrack_entry *entry);
+	void *arg;
+};
+
 /* Deletes three kinds of stale conntrack entry: flows of the freed pod `addresses` (including IPv6
  * if `prefix6` is set), flows to newly mapped `ports` that lack DNAT, and flows that need SNAT
  * because their route has switched to WireGuard (`moves`). `addresses` and `ports` must be sorted.
@@ -673,7 +691,7 @@ struct conntrack_asked {
  * a negative errno. */
 int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct prefix48 prefix6,
 		    const struct port_mappings *ports, const struct conntrack_moves *moves,
-		    struct conntrack_asked *asked, struct err *err);
+		    struct conntrack_judge judge, struct conntrack_asked *asked, struct err *err);
 
 struct conntrack_flows {
 	size_t n, cap;
@@ -687,22 +705,6 @@ int conntrack_running(struct prefix range, struct conntrack_flows *flows, struct
 /* Finds the pod addresses with the most conntrack entries. Reads the whole conntrack table. */
 void conntrack_top_users(struct prefix range, struct prefix48 prefix6,
 			 struct conntrack_user ret[static CONNTRACK_USERS]);
-
-/* The addresses and ports of one direction of a flow, before this node applies any NAT. */
-struct conntrack_tuple {
-	struct ip ip, to_ip;
-	uint16_t port, to_port;
-	uint8_t protocol;
-};
-
-struct conntrack_entry {
-	struct conntrack_tuple client, server;
-	bool is_visit, is_exit; /* it has CT_LABEL_VISIT, or CT_LABEL_EXIT */
-};
-
-/* Deletes the entries for which goes() returns true. Reads the whole conntrack table. */
-int conntrack_delete(bool (*goes)(void *arg, const struct conntrack_entry *entry), void *arg,
-		     struct err *err);
 
 /* ---- facts about the host (host.c, host_range.c) */
 

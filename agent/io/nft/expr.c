@@ -5,6 +5,7 @@
 #include <netinet/in.h> /* must precede the kernel's headers */
 #include <libmnl/libmnl.h>
 #include <libnftnl/udata.h>
+#include <linux/if_ether.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_nat.h>
 #include <linux/netfilter/nf_tables.h>
@@ -436,10 +437,21 @@ void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op, stru
 	nft_compare_prefix(rule, op, prefix);
 }
 
+/* A table of the family netdev sees frames, and must go by their EtherType. */
+void nft_match_family(struct nftnl_rule *rule, bool six)
+{
+	if (nftnl_rule_get_u32(rule, NFTNL_RULE_FAMILY) != NFPROTO_NETDEV) {
+		nft_match_meta_u8(rule, NFT_META_NFPROTO, NFT_CMP_EQ,
+				  six ? NFPROTO_IPV6 : NFPROTO_IPV4);
+		return;
+	}
+	nft_load_meta(rule, NFT_META_PROTOCOL, NFT_REG_1);
+	nft_compare(rule, NFT_CMP_EQ, &(uint16_t){ htons(six ? ETH_P_IPV6 : ETH_P_IP) }, 2);
+}
+
 void nft_load_ip(struct nftnl_rule *rule, uint32_t field, uint8_t len)
 {
-	nft_match_meta_u8(rule, NFT_META_NFPROTO, NFT_CMP_EQ,
-			  len == 16 ? NFPROTO_IPV6 : NFPROTO_IPV4);
+	nft_match_family(rule, len == 16);
 	nft_load_address(rule, field, len, NFT_REG_1);
 }
 
@@ -644,4 +656,38 @@ void nft_translate_destination(struct nftnl_rule *rule, struct ip ip, uint16_t p
 	nftnl_expr_set(load_port, NFTNL_EXPR_IMM_DATA, &(uint16_t){ htons(port) }, sizeof(port));
 	nftnl_expr_set_u32(nft_nat(rule, NFT_NAT_DNAT, ip.len == 16), NFTNL_EXPR_NAT_REG_PROTO_MIN,
 			   NFT_REG_2);
+}
+
+/* ---- statements for tables of the family netdev */
+
+/* Giving `fwd` a next-hop address makes it use the neighbour layer, which adds or removes the
+ * Ethernet header as needed. */
+void nft_forward(struct nftnl_rule *rule, uint32_t ifindex, uint32_t field, uint8_t len)
+{
+	struct nftnl_expr *expr;
+
+	nft_load_constant(rule, &ifindex, sizeof(ifindex));
+	nft_load_address(rule, field, len, NFT_REG_2);
+	expr = nft_add_expr(rule, "fwd");
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_FWD_SREG_DEV, NFT_REG_1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_FWD_SREG_ADDR, NFT_REG_2);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_FWD_NFPROTO, len == 4 ? NFPROTO_IPV4 : NFPROTO_IPV6);
+}
+
+void nft_copy(struct nftnl_rule *rule, uint32_t ifindex)
+{
+	nft_load_constant(rule, &ifindex, sizeof(ifindex));
+	nftnl_expr_set_u32(nft_add_expr(rule, "dup"), NFTNL_EXPR_DUP_SREG_DEV, NFT_REG_1);
+}
+
+void nft_set_mac(struct nftnl_rule *rule, uint32_t field, const uint8_t *mac)
+{
+	struct nftnl_expr *expr;
+
+	nft_load_constant(rule, mac, ETH_ALEN);
+	expr = nft_add_expr(rule, "payload");
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_SREG, NFT_REG_1);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_BASE, NFT_PAYLOAD_LL_HEADER);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_OFFSET, field);
+	nftnl_expr_set_u32(expr, NFTNL_EXPR_PAYLOAD_LEN, ETH_ALEN);
 }

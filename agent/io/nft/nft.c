@@ -98,11 +98,17 @@ struct nlmsghdr *nft_put_message(struct netlink_batch *batch, uint16_t what, uin
 			   family, 0);
 }
 
+struct nlmsghdr *nft_put_in(struct netlink_batch *batch, uint16_t what, uint16_t flags,
+			    uint8_t family, const char *name)
+{
+	return nft_put_names(nft_put_message(batch, what, flags, family, name ?: "the table"),
+			     NFT_TABLE, name);
+}
+
 struct nlmsghdr *nft_put_ours(struct netlink_batch *batch, uint16_t what, uint16_t flags,
 			      const char *name)
 {
-	return nft_put_names(nft_put_message(batch, what, flags, NFPROTO_INET, name), NFT_TABLE,
-			     name);
+	return nft_put_in(batch, what, flags, NFPROTO_INET, name);
 }
 
 void nft_put_value(struct nlmsghdr *message, uint16_t type, const void *data, size_t len)
@@ -115,8 +121,7 @@ void nft_put_value(struct nlmsghdr *message, uint16_t type, const void *data, si
 
 struct nlmsghdr *nft_put_table(struct netlink_batch *batch, uint16_t what, uint16_t flags)
 {
-	return nft_put_names(nft_put_message(batch, what, flags, NFPROTO_INET, "the table"),
-			     NFT_TABLE, NULL);
+	return nft_put_in(batch, what, flags, NFPROTO_INET, NULL);
 }
 
 void nft_put_rule(struct netlink_batch *batch, const struct nftnl_rule *rule, const char *name)
@@ -167,12 +172,17 @@ uint8_t nft_family(const struct nlmsghdr *message)
 
 /* This works for messages about chains, rules and sets too, because they all carry their table's
  * name under the same attribute number as NFTA_TABLE_NAME. */
-bool nft_is_ours(const struct nlmsghdr *message)
+bool nft_is_in(const struct nlmsghdr *message, uint8_t family)
 {
 	char name[16];
 
 	attr_text(nft_attr(message, NFTA_TABLE_NAME), name, sizeof(name));
-	return nft_family(message) == NFPROTO_INET && strcmp(name, NFT_TABLE) == 0;
+	return nft_family(message) == family && strcmp(name, NFT_TABLE) == 0;
+}
+
+bool nft_is_ours(const struct nlmsghdr *message)
+{
+	return nft_is_in(message, NFPROTO_INET);
 }
 
 /* A rule's user data is a list of type-length-value records, with one byte each for the type and

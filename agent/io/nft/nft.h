@@ -49,6 +49,9 @@ struct nlmsghdr *nft_put_message(struct netlink_batch *batch, uint16_t what, uin
 
 /* Adds the table and the name of an object to a message, as nft_request_in() does. */
 struct nlmsghdr *nft_put_names(struct nlmsghdr *message, const char *table, const char *name);
+/* Appends a message about Weft's table in this family, or about the object `name` in it. */
+struct nlmsghdr *nft_put_in(struct netlink_batch *batch, uint16_t what, uint16_t flags,
+			    uint8_t family, const char *name);
 /* Appends a message about an object of table inet weft. */
 struct nlmsghdr *nft_put_ours(struct netlink_batch *batch, uint16_t what, uint16_t flags,
 			      const char *name);
@@ -84,6 +87,8 @@ void nft_read_comment(const struct nlattr *userdata, char *out, size_t size);
 
 /* Returns true if the message is about table inet weft or an object in it. */
 bool nft_is_ours(const struct nlmsghdr *message);
+/* The same for Weft's table in any family. */
+bool nft_is_in(const struct nlmsghdr *message, uint8_t family);
 /* Returns the message's address family, or NFPROTO_UNSPEC if the message is too short. */
 uint8_t nft_family(const struct nlmsghdr *message);
 const struct nlattr *nft_attr(const struct nlmsghdr *message, uint16_t type);
@@ -112,7 +117,15 @@ enum { VXLAN_MAC_END = 18 };
 /* The offset of a VXLAN packet's inner IP header from its outer UDP header. */
 enum { VXLAN_INNER_IP = 30 };
 enum { NFT_COMMENT_MAX = 127 }; /* the longest comment that the nft program accepts */
-enum { NFT_LOG_GROUP = 6785 };
+/* The NFLOG groups on which the agent listens. */
+enum {
+	NFT_LOG_GROUP = 6785, /* packets that a policy has refused */
+	/* Pods' IGMP reports, and multicast packets that the agent must fragment. The log prefix is
+	 * the VXLAN ID of their scope. */
+	COPIER_LOG_GROUP = 6789,
+	FLOWS_LOG_GROUP = 6790, /* new flows; a server's packet has the prefix FLOWS_ANSWER */
+};
+#define FLOWS_ANSWER "answered"
 
 /* Optional nftables features. A rule is left out if it needs one that the kernel lacks. */
 enum nft_part {
@@ -124,6 +137,10 @@ enum nft_part {
 	NFT_PART_LOG,     /* logging and rate limits */
 	NFT_PART_REWRITE, /* rewriting packet headers, which a user namespace may forbid */
 	NFT_PART_SOCKET,
+	NFT_PART_REJECT,
+	NFT_PART_RANDOM,
+	NFT_PART_FORWARD, /* this and the next are statements of the family netdev */
+	NFT_PART_COPY,
 	NFT_PARTS
 };
 
@@ -216,6 +233,7 @@ void nft_reject(struct nftnl_rule *rule, uint8_t protocol);
 void nft_match_udp_port(struct nftnl_rule *rule, uint32_t field, uint16_t port);
 void nft_match_prefix(struct nftnl_rule *rule, uint32_t field, uint32_t op,
 		      struct ip_prefix prefix);
+void nft_match_family(struct nftnl_rule *rule, bool six);
 /* Matches IPv4 (`len` 4) or IPv6 (`len` 16), and loads the IP_SADDR or IP_DADDR address. */
 void nft_load_ip(struct nftnl_rule *rule, uint32_t field, uint8_t len);
 /* Matches packets that are not IP fragments. `len` is the address length: 4 for IPv4 or 16 for
@@ -240,3 +258,8 @@ void nft_clamp_mss(struct nftnl_rule *rule);
 void nft_translate_destination(struct nftnl_rule *rule, struct ip ip, uint16_t port);
 /* Adds a statement that applies SNAT to this address, with fully random ports. */
 void nft_translate_source(struct nftnl_rule *rule, struct ip ip);
+/* For the family netdev. nft_forward() needs a device without ARP, because it takes the packet's
+ * address in `field` as the next hop. */
+void nft_forward(struct nftnl_rule *rule, uint32_t ifindex, uint32_t field, uint8_t len);
+void nft_copy(struct nftnl_rule *rule, uint32_t ifindex);
+void nft_set_mac(struct nftnl_rule *rule, uint32_t field, const uint8_t *mac);

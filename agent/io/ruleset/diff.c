@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reads the chains, sets and counters of Weft's nftables table (inet weft), and writes those that
+ * Reads the chains, sets and counters of one of Weft's nftables tables, and writes those that
  * differ from the desired state.
  *
  * Both the kernel's table and the desired one are represented as sorted lists of items, with one
@@ -71,8 +71,11 @@ void ruleset_items_add_object(struct ruleset_items *items, const char *name, uin
 
 void ruleset_items_add_set(struct ruleset_items *items, const struct ruleset_set_kind *set)
 {
+	/* The kernel chooses this size as soon as a rule fills the set. */
+	uint32_t size = !set->size && set->flags & NFT_SET_EVAL ? UINT16_MAX : set->size;
+
 	add_item(items, NFT_ITEM_SET, set->name, "type %u of %u bytes, size %u, flags %u",
-		 set->key_type, set->key_len + set->data_len, set->size, set->flags);
+		 set->key_type, set->key_len + set->data_len, size, set->flags);
 }
 
 void ruleset_items_add_chain(struct ruleset_items *items, const struct ruleset_chain_kind *chain,
@@ -80,8 +83,9 @@ void ruleset_items_add_chain(struct ruleset_items *items, const struct ruleset_c
 {
 	if (chain->type)
 		add_item(items, NFT_ITEM_CHAIN, chain->name,
-			 "type %s, hook %u, priority %d, policy %s", chain->type, chain->hook,
-			 chain->priority, policy == NF_ACCEPT ? "accept" : "drop");
+			 "type %s, hook %u, priority %d, policy %s%s%s", chain->type, chain->hook,
+			 chain->priority, policy == NF_ACCEPT ? "accept" : "drop",
+			 chain->device ? ", device " : "", chain->device ?: "");
 	else
 		add_item(items, NFT_ITEM_CHAIN, chain->name, "no hook");
 }
@@ -158,11 +162,13 @@ static void decode_chain(struct ruleset_items *items, const char *name,
 			 const struct nlmsghdr *message)
 {
 	const struct nlattr *hook = nft_attr(message, NFTA_CHAIN_HOOK);
-	char type[16];
+	char type[16], device[IFNAME_LEN_MAX + 1];
 	struct ruleset_chain_kind chain = { .name = name };
 
 	attr_text(nft_attr(message, NFTA_CHAIN_TYPE), type, sizeof(type));
+	attr_text(netlink_attr_in(hook, NFTA_HOOK_DEV), device, sizeof(device));
 	chain.type = hook ? type : NULL;
+	chain.device = *device ? device : NULL;
 	chain.hook = attr_be32(netlink_attr_in(hook, NFTA_HOOK_HOOKNUM), 0);
 	chain.priority = (int32_t)attr_be32(netlink_attr_in(hook, NFTA_HOOK_PRIORITY), 0);
 	ruleset_items_add_chain(items, &chain, attr_be32(nft_attr(message, NFTA_CHAIN_POLICY), 0));
@@ -171,6 +177,7 @@ static void decode_chain(struct ruleset_items *items, const char *name,
 struct reading_items {
 	struct ruleset_items *items;
 	size_t before;
+	uint8_t family;
 };
 
 static void visit_item(void *arg, const struct nlmsghdr *message)
@@ -179,7 +186,7 @@ static void visit_item(void *arg, const struct nlmsghdr *message)
 	uint16_t what = NFNL_MSG_TYPE(message->nlmsg_type);
 	char name[64], comment[NFT_COMMENT_MAX + 1];
 
-	if (!nft_is_ours(message))
+	if (!nft_is_in(message, ((struct reading_items *)arg)->family))
 		return;
 	nft_read_name(message, name, sizeof(name));
 	if (what == NFT_MSG_NEWTABLE) {
@@ -204,18 +211,19 @@ static void forget_items(void *arg)
 	reading->items->n = reading->before;
 }
 
-int ruleset_read_items(struct netlink *nl, struct ruleset_items *items, struct err *err)
+int ruleset_read_items(struct netlink *nl, uint8_t family, struct ruleset_items *items,
+		       struct err *err)
 {
 	static const uint16_t dumps[] = { NFT_MSG_GETTABLE, NFT_MSG_GETOBJ, NFT_MSG_GETSET,
 					  NFT_MSG_GETCHAIN, NFT_MSG_GETRULE };
 	int result = 0;
 
 	for (size_t i = 0; i < ARRAY_SIZE(dumps); i++) {
-		struct reading_items reading = { items, items->n };
+		struct reading_items reading = { items, items->n, family };
 		char buffer[128];
 
-		result = nft_dump(nl, nft_request_ours(buffer, dumps[i], NULL), visit_item,
-				  forget_items, &reading, err);
+		result = nft_dump(nl, nft_request_in(buffer, dumps[i], family, NFT_TABLE, NULL),
+				  visit_item, forget_items, &reading, err);
 		if (result < 0 || items->n == 0)
 			break;
 	}
@@ -315,23 +323,62 @@ static void want_rule(void *items, const struct nft_rule *rule)
 	nft_items_add_rule(items, rule->chain, rule->comment);
 }
 
+static void want_chain(void *items, const struct ruleset_chain_kind *chain)
+{
+	ruleset_items_add_chain(items, chain, NF_ACCEPT);
+}
+
+static void want_set(void *items, const struct ruleset_set_kind *set,
+		     const struct address_list *pods)
+{
+	(void)pods;
+	ruleset_items_add_set(items, set);
+}
+
 void ruleset_items_want(struct ruleset_items *items, const struct ruleset_settings *settings)
 {
 	items->n = 0;
-	for (const struct ruleset_chain_kind *chain = nft_chains; chain->name; chain++)
-		if (ruleset_holds(settings, chain->when))
-			ruleset_items_add_chain(items, chain, NF_ACCEPT);
-	rules_each(settings, want_rule, items);
+	rows_each_chain(settings, want_chain, items);
+	if (items->n == 0)
+		return;
+	rows_each(settings, want_rule, items);
+	rows_each_set(settings, want_set, items);
 	nft_items_add_table(items, settings->table_flags);
-	for (size_t i = 0; i < NFT_COUNTERS; i++)
+	for (size_t i = 0; ruleset_family_of(settings) == NFPROTO_INET && i < NFT_COUNTERS; i++)
 		ruleset_items_add_object(items, nft_counters[i], NFT_OBJECT_COUNTER);
-	for (const struct ruleset_set_kind *set = nft_sets; set < nft_sets + NFT_SETS; set++)
-		if (ruleset_holds(settings, set->when))
-			ruleset_items_add_set(items, set);
 	nft_items_sort(items);
 }
 
+unsigned ruleset_items_subjects(const struct ruleset_items *items)
+{
+	unsigned found = 0;
+
+	for (size_t i = 0; i < items->n; i++)
+		if (items->items[i].place == 0)
+			found |= 1u << subject_of_name(items->items[i].name);
+	return found;
+}
+
+void ruleset_items_remove(struct ruleset_items *items, unsigned subjects)
+{
+	size_t n = 0;
+
+	for (size_t i = 0; i < items->n; i++)
+		if (!(subjects & 1u << subject_of_name(items->items[i].name)))
+			items->items[n++] = items->items[i];
+	items->n = n;
+}
+
 /* ---- comparing two lists of items */
+
+bool ruleset_items_equal(const struct ruleset_items *a, const struct ruleset_items *b)
+{
+	for (size_t i = 0; i < a->n && i < b->n; i++)
+		if (compare_name(&a->items[i], b->items[i].kind, b->items[i].name) != 0 ||
+		    strcmp(a->items[i].shape, b->items[i].shape) != 0)
+			return false;
+	return a->n == b->n;
+}
 
 bool ruleset_items_agree(const struct ruleset_items *a, const struct ruleset_items *b,
 			 enum ruleset_item_kind kind, const char *name)
@@ -442,10 +489,10 @@ void ruleset_items_compare(const struct ruleset_items *was, const struct ruleset
 /* With these flags a message fails if another program has created the object since our dump. */
 enum { CREATE = NLM_F_CREATE | NLM_F_EXCL };
 
-void ruleset_put_removal(struct netlink_batch *batch, enum ruleset_item_kind kind, const char *name,
-			 uint32_t object_type)
+void ruleset_put_removal(struct netlink_batch *batch, uint8_t family, enum ruleset_item_kind kind,
+			 const char *name, uint32_t object_type)
 {
-	struct nlmsghdr *message = nft_put_ours(batch, kinds[kind].removal, 0, name);
+	struct nlmsghdr *message = nft_put_in(batch, kinds[kind].removal, 0, family, name);
 
 	if (kind == NFT_ITEM_OBJECT)
 		attr_put_be32(message, NFTA_OBJ_TYPE, object_type);
@@ -528,11 +575,11 @@ void ruleset_put_set(struct netlink_batch *batch, const struct ruleset_set_kind 
 	nftnl_udata_buf_free(notes);
 }
 
-void ruleset_put_chain(struct netlink_batch *batch, const char *table,
+void ruleset_put_chain(struct netlink_batch *batch, uint8_t family, const char *table,
 		       const struct ruleset_chain_kind *chain)
 {
 	struct nlmsghdr *message =
-		nft_put_message(batch, NFT_MSG_NEWCHAIN, CREATE, NFPROTO_INET, chain->name);
+		nft_put_message(batch, NFT_MSG_NEWCHAIN, CREATE, family, chain->name);
 	struct nlattr *hook;
 
 	nft_put_names(message, table, chain->name);
@@ -543,6 +590,8 @@ void ruleset_put_chain(struct netlink_batch *batch, const char *table,
 	hook = mnl_attr_nest_start(message, NFTA_CHAIN_HOOK);
 	attr_put_be32(message, NFTA_HOOK_HOOKNUM, chain->hook);
 	attr_put_be32(message, NFTA_HOOK_PRIORITY, (uint32_t)chain->priority);
+	if (chain->device)
+		mnl_attr_put_strz(message, NFTA_HOOK_DEV, chain->device);
 	mnl_attr_nest_end(message, hook);
 }
 
@@ -554,6 +603,10 @@ struct change {
 	/* A set or counter is being recreated. The kernel cannot delete it while a rule uses it,
 	 * and we do not track which rules do, so all rules must be rewritten. */
 	bool all_rules;
+	uint8_t family;
+	/* The chain of the previous rule, and whether its rules stay. A chain may be long. */
+	char last_chain[NFT_ITEM_NAME_SIZE];
+	bool last_stays;
 };
 
 static bool stays(const struct change *change, enum ruleset_item_kind kind, const char *name)
@@ -580,24 +633,54 @@ static void put_removals(struct change *change)
 	for (size_t i = 0; i < n; i++)
 		if (items[i].kind == NFT_ITEM_CHAIN && items[i].place == 0 &&
 		    !rules_stay(change, items[i].name))
-			nft_put_ours(change->batch, NFT_MSG_DELRULE, 0, items[i].name);
+			nft_put_in(change->batch, NFT_MSG_DELRULE, 0, change->family,
+				   items[i].name);
 	for (size_t i = 0; i < n; i++)
 		if (items[i].place == 0 && items[i].kind != NFT_ITEM_TABLE &&
 		    !stays(change, items[i].kind, items[i].name))
-			ruleset_put_removal(change->batch, items[i].kind, items[i].name,
-					    items[i].object_type);
+			ruleset_put_removal(change->batch, change->family, items[i].kind,
+					    items[i].name, items[i].object_type);
 }
 
-static bool is_due(const struct change *change, enum ruleset_item_kind kind, const char *name)
+/* Returns NULL unless the object must be created. Otherwise returns a copy of its name that lives
+ * as long as the batch, whose error texts refer to it. */
+static const char *due_name(const struct change *change, enum ruleset_item_kind kind,
+			    const char *name)
 {
-	return ruleset_items_find(change->want, kind, name) && !stays(change, kind, name);
+	const struct ruleset_item *item = ruleset_items_find(change->want, kind, name);
+
+	return item && !stays(change, kind, name) ? item->name : NULL;
+}
+
+static void put_set_if_due(void *arg, const struct ruleset_set_kind *set,
+			   const struct address_list *pods)
+{
+	const struct change *change = arg;
+	struct ruleset_set_kind copy = *set;
+
+	(void)pods;
+	if ((copy.name = due_name(change, NFT_ITEM_SET, set->name)))
+		ruleset_put_set(change->batch, &copy);
+}
+
+static void put_chain_if_due(void *arg, const struct ruleset_chain_kind *chain)
+{
+	const struct change *change = arg;
+	struct ruleset_chain_kind copy = *chain;
+
+	if ((copy.name = due_name(change, NFT_ITEM_CHAIN, chain->name)))
+		ruleset_put_chain(change->batch, change->family, NFT_TABLE, &copy);
 }
 
 static void put_rule_if_due(void *arg, const struct nft_rule *rule)
 {
-	const struct change *change = arg;
+	struct change *change = arg;
 
-	if (!rules_stay(change, rule->chain))
+	if (strcmp(change->last_chain, rule->chain) != 0) {
+		snprintf(change->last_chain, sizeof(change->last_chain), "%s", rule->chain);
+		change->last_stays = rules_stay(change, rule->chain);
+	}
+	if (!change->last_stays)
 		nft_put_rule(change->batch, rule->body, "a rule");
 }
 
@@ -605,21 +688,17 @@ void ruleset_items_put(struct netlink_batch *batch, const struct ruleset_items *
 		       const struct ruleset_items *want, const struct ruleset_settings *settings,
 		       const struct ruleset_counts *counts)
 {
-	struct change change = { .batch = batch, .have = have, .want = want };
+	struct change change = { batch, have, want, .family = ruleset_family_of(settings) };
 
 	put_removals(&change);
-	if (is_due(&change, NFT_ITEM_TABLE, NFT_TABLE))
-		attr_put_be32(nft_put_table(batch, NFT_MSG_NEWTABLE, CREATE), NFTA_TABLE_FLAGS,
-			      settings->table_flags);
+	if (due_name(&change, NFT_ITEM_TABLE, NFT_TABLE))
+		attr_put_be32(nft_put_in(batch, NFT_MSG_NEWTABLE, CREATE, change.family, NULL),
+			      NFTA_TABLE_FLAGS, settings->table_flags);
 	for (size_t i = 0; i < NFT_COUNTERS; i++)
-		if (is_due(&change, NFT_ITEM_OBJECT, nft_counters[i]))
+		if (due_name(&change, NFT_ITEM_OBJECT, nft_counters[i]))
 			ruleset_put_counter(batch, nft_counters[i], counts->packets[i],
 					    counts->bytes[i]);
-	for (enum ruleset_set set = 0; set < NFT_SETS; set++)
-		if (is_due(&change, NFT_ITEM_SET, nft_sets[set].name))
-			ruleset_put_set(batch, &nft_sets[set]);
-	for (const struct ruleset_chain_kind *chain = nft_chains; chain->name; chain++)
-		if (is_due(&change, NFT_ITEM_CHAIN, chain->name))
-			ruleset_put_chain(batch, NFT_TABLE, chain);
-	rules_each(settings, put_rule_if_due, &change);
+	rows_each_set(settings, put_set_if_due, &change);
+	rows_each_chain(settings, put_chain_if_due, &change);
+	rows_each(settings, put_rule_if_due, &change);
 }

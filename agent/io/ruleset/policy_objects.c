@@ -11,6 +11,7 @@
 #include "io/ruleset/private.h"
 
 #include <assert.h>
+#include <linux/netfilter.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -542,7 +543,8 @@ static void put_removal(struct nft_object *object, struct netlink_batch *batch)
 	enum form form = form_of(object->name.role);
 
 	if (object->users == 0)
-		ruleset_put_removal(batch, forms[form].kind, object->text, NFT_OBJECT_COUNTER);
+		ruleset_put_removal(batch, NFPROTO_INET, forms[form].kind, object->text,
+				    NFT_OBJECT_COUNTER);
 	else if (form == ELEMENTS)
 		elements_put(&object->elements, batch, NFT_MSG_DELSETELEM);
 	else if (object->rewrite) /* a deletion that names no rule or element deletes them all */
@@ -573,7 +575,7 @@ static void put_object(struct policy_objects *objects, struct nft_object *object
 	struct filter_set set;
 
 	if (!object->present && form == CHAIN)
-		ruleset_put_chain(batch, NFT_TABLE,
+		ruleset_put_chain(batch, NFPROTO_INET, NFT_TABLE,
 				  &(struct ruleset_chain_kind){ .name = object->text });
 	else if (!object->present && form == COUNTER)
 		ruleset_put_counter(batch, object->text, 0, 0);

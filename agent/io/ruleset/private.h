@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Installs network policies in Weft's nftables table (policy.md 3).
+ * The parts of this folder that only ruleset.c uses. Most of them install network policies in
+ * Weft's nftables table (policy.md 3).
  *
  * Four verdict maps lead from a pod's host veth to its policy chains: ingress and egress, each for
  * a flow's original direction and for replies. policy.c fills these maps, and policy_objects.c
@@ -156,3 +157,30 @@ bool ruleset_filter_isolates(const struct ruleset_filter *filter, const char *ho
 /* Returns true if a host veth still uses a chain inherited from the previous agent. We could not
  * rebuild that chain if the table were recreated. */
 bool ruleset_filter_holds(const struct ruleset_filter *filter);
+
+/* ---- the subjects' sets of addresses (address_sets.c) */
+
+struct address_sets {
+	size_t n, cap;
+	struct address_set {
+		char name[NFT_ITEM_NAME_SIZE];
+		struct ruleset_set_kind kind;
+		struct elements elements;
+	} * *items;
+};
+
+/* Replaces the list of sets and their desired elements. */
+void address_sets_follow(struct address_sets *sets, const struct ruleset_settings *settings);
+void address_sets_done(struct address_sets *sets);
+
+/* ---- who had a published port first (claims.c) */
+
+void ruleset_claims_want(struct elements sets[static NFT_SETS], const struct want_front *front);
+int ruleset_claims_read(struct netlink *nl, enum ruleset_set set, struct ruleset_claims *ret,
+			struct err *err);
+
+/* ---- the table netdev weft (wiring.c) */
+
+/* `settings` must have links. Returns the number of changes, or a negative errno. */
+int wiring_write(struct netlink *nl, const struct ruleset_settings *settings, bool recreate,
+		 struct err *err);

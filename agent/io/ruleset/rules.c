@@ -8,8 +8,51 @@
  */
 #include "io/ruleset/rows.h"
 
+/* IPv6 networks are skipped if pods have no IPv6. */
+static void add_networks(const struct ruleset_settings *settings, const struct networks *networks,
+			 struct instances *list)
+{
+	for (size_t i = 0; i < networks->n; i++)
+		if (ruleset_range_of(settings, networks->items[i].ip.len).ip.len > 0)
+			instances_add_prefix(list, networks->items[i]);
+}
+
+static void each_allowed(const struct ruleset_settings *settings, struct instances *list)
+{
+	add_networks(settings, &settings->config->allowed, list);
+}
+
+static void each_unmasqueraded(const struct ruleset_settings *settings, struct instances *list)
+{
+	add_networks(settings, &settings->config->unmasqueraded, list);
+}
+
+static const struct chain_row chains[] = {
+	{ { "from_pods" }, ALWAYS },
+	{ { "outside_to_range" }, ALWAYS },
+	{ { "overlay_to_host" }, PLAIN_MACHINE },
+	{ { "check_nat" }, ALWAYS },
+	{ { "check_vxlan_source" }, ALWAYS },
+	{ { "check_foreign_source" }, ALWAYS },
+	{ { "forward_new" }, ALWAYS },
+	{ { "overlay_to_outside" }, ALWAYS },
+	{ { "outside_to_pods" }, ALWAYS },
+	{ { "from_local_programs" }, ALWAYS },
+	{ { "to_other_nodes" }, ALWAYS },
+	{ { "check_pod_icmp" }, ALWAYS },
+	{ { "to_weft_dns" }, NAMES },
+	{ { "input6" }, ALWAYS },
+	{ { "relay_vxlan" }, RELAYING },
+	{ { "policy_request" }, POLICY },
+	{ { "policy_request_from_pod" }, POLICY },
+	{ { "policy_reply" }, POLICY },
+	{ { "policy_reply_from_pod" }, POLICY },
+	{ { "policy_exceptions" }, POLICY },
+	{ { 0 } },
+};
+
 /* clang-format off */
-const struct row rules[] = {
+static const struct row rows[] = {
 	{ "from_pods", "pods do not reach the node's loopback", ALWAYS,
 	  { { DADDR, LOOPBACK }, { IIF, LO, NOT }, { COUNT_DROP, DROP_LOOPBACK } } },
 	{ "from_pods", "a pod's own address", ALWAYS,
@@ -47,7 +90,7 @@ const struct row rules[] = {
 	  { { IIF, UNDERLAY }, { UDP_DPORT, VXLAN }, { DADDR, UNDERLAY_IP }, { UNFRAGMENTED },
 	    { NOTRACK }, { ACCEPT } } },
 	{ "prerouting", "packets from pods", ALWAYS,
-	  { { IIF, VETH }, { GOTO, .chain = "from_pods" } } },
+	  { { IIF, VETH }, { GOTO, .name = "from_pods" } } },
 	/* This handles VXLAN packets from the remaining interfaces, even those nested inside our
 	 * own tunnel. Accepting nested packets here is safe: DNAT cannot redirect an untracked
 	 * packet, so they go on to chain `input`, which drops them. */
@@ -70,21 +113,21 @@ const struct row rules[] = {
 	  { { DADDR, LOOPBACK }, { IIF, LO, NOT }, { COUNT_DROP, DROP_LOOPBACK } } },
 	{ "prerouting", "the host's firewall sees all probes of a peer as one flow", ALWAYS,
 	  { { UDP_DPORT, PROBES }, { DADDR, OVERLAY_IP }, { IIF, OVERLAY }, { FROM_OVERLAY_IP },
-	    { RESTORE_PROBE_PORT } } },
+	    { RESTORE_SPORT, PROBES } } },
 	/* Linux accepts a packet for any of its addresses on any interface. We check before DNAT,
 	 * so that a host port on the overlay address is closed too. */
 	{ "prerouting", "the node's address in the range is as closed as its pods", DUAL,
 	  { { DADDR, OVERLAY_IP }, { IIF, OVERLAY, NOT }, { IIF, LO, NOT },
-	    { GOTO, .chain = "outside_to_range" } } },
+	    { GOTO, .name = "outside_to_range" } } },
 
 	{ "outside_to_range", "chain antispoof checks this source", DUAL,
 	  { { SADDR, RANGE }, { RETURN } } },
 	{ "outside_to_range", "a node on a native route", NATIVE_ROUTING,
 	  { { SADDR_IN, NFT_MEMBERS }, { IIF, UNDERLAY }, { RETURN } } },
 	{ "outside_to_range", "WEFT_ALLOW_FROM", ALWAYS,
-	  { { SADDR, EACH_ALLOWED }, { RETURN } } },
+	  { { SADDR, ITS }, { RETURN } }, each_allowed },
 	{ "outside_to_range", "WEFT_NO_MASQUERADE_TO", ALWAYS,
-	  { { SADDR, EACH_UNMASQUERADED }, { RETURN } } },
+	  { { SADDR, ITS }, { RETURN } }, each_unmasqueraded },
 	{ "outside_to_range", "the source is not in WEFT_ALLOW_FROM", ALWAYS,
 	  { { COUNT_DROP, DROP_OUTSIDER } } },
 
@@ -94,7 +137,7 @@ const struct row rules[] = {
 	 * that change later. This chain runs after reassembly, and sees only whole datagrams. */
 	{ "relay_wg", "WireGuard between two other nodes", ALWAYS,
 	  { { UDP_SPORT, WG }, { IIF, OVERLAY }, { DADDR, OVERLAY_IP }, { SET_RELAY_TARGET },
-	    { SET_DPORT, WG }, { NOTRACK }, { COUNT_RELAYED } } },
+	    { SET_DPORT, WG }, { NOTRACK }, { COUNT, NFT_RELAYED } } },
 
 	/* Conntrack draws wrong conclusions from the few packets that the fast path leaves to it.
 	 * Once it has seen a SYN-ACK with wrong numbers, it finds all packets out of its window,
@@ -111,13 +154,13 @@ const struct row rules[] = {
 	  { { IIF, UNDERLAY, NOT }, { UDP_DPORT, VXLAN }, { NO_REVERSE_PATH },
 	    { COUNT_DROP, DROP_STRANGER } } },
 	{ "antispoof", "a pod lowers a path MTU", DUAL,
-	  { { TOO_BIG }, { IIF, VETH }, { GOTO, .chain = "check_pod_icmp" } } },
+	  { { TOO_BIG }, { IIF, VETH }, { GOTO, .name = "check_pod_icmp" } } },
 	{ "antispoof", "members use native routes", NATIVE_ROUTING,
 	  { { SADDR, RANGE }, { IIF, UNDERLAY }, { DADDR, RANGE },
 	    { NIC_OWNS }, { ACCEPT } } },
 	{ "antispoof", "a pod's address on a foreign device", DUAL,
 	  { { SADDR, RANGE }, { IIF, VETH, NOT }, { IIF, OVERLAY, NOT },
-	    { GOTO, .chain = "check_foreign_source" } } },
+	    { GOTO, .name = "check_foreign_source" } } },
 
 	/* This chain sees packets that have a pod's source address, but came from neither a pod's
 	 * veth nor a tunnel. A reply to a client outside the pod range can legitimately do that:
@@ -126,7 +169,7 @@ const struct row rules[] = {
 	{ "check_foreign_source", "a pod answers over the underlay", DUAL,
 	  { { DADDR, RANGE, NOT }, { CT_DIRECTION, IP_CT_DIR_REPLY }, { ACCEPT } } },
 	{ "check_foreign_source", "WEFT_NO_MASQUERADE_TO", ALWAYS,
-	  { { DADDR, EACH_UNMASQUERADED }, { DADDR, RANGE, NOT }, { ACCEPT } } },
+	  { { DADDR, ITS }, { DADDR, RANGE, NOT }, { ACCEPT } }, each_unmasqueraded },
 	{ "check_foreign_source", "an unmasqueraded pod asks a NodePort", NODES_SEE_PODS,
 	  { { CT_STATUS, IPS_DST_NAT }, { ACCEPT } } },
 	/* Chain `antispoof` has already accepted members' native traffic by its MAC address, so
@@ -170,7 +213,7 @@ const struct row rules[] = {
 	  { { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_ENCRYPTED_NODES },
 	    { COUNT_DROP, DROP_STRANGER } } },
 	{ "input", "a tunnel packet for another node", RELAYING,
-	  { { UDP_DPORT, VXLAN }, { NOT_OUR_MAC }, { JUMP, .chain = "relay_vxlan" } } },
+	  { { UDP_DPORT, VXLAN }, { NOT_OUR_MAC }, { JUMP, .name = "relay_vxlan" } } },
 	/* Valid VXLAN packets are the common case, so accept them early to save time. This skips
 	 * the rules that drop packets from the tunnel, from pods and from non-members, but none of
 	 * those could match. The packet arrived on the underlay interface from a member that may
@@ -195,10 +238,10 @@ const struct row rules[] = {
 	 * the tunnel cannot be from an agent. */
 	{ "input", "weft-dns serves only this node and its pods", NAMES,
 	  { { TO_WEFT_DNS, IPPROTO_UDP }, { IIF, VETH, NOT }, { IIF, LO, NOT },
-	    { JUMP, .chain = "to_weft_dns" } } },
+	    { JUMP, .name = "to_weft_dns" } } },
 	{ "input", "weft-dns serves only this node and its pods", NAMES,
 	  { { TO_WEFT_DNS, IPPROTO_TCP }, { IIF, VETH, NOT }, { IIF, LO, NOT },
-	    { JUMP, .chain = "to_weft_dns" } } },
+	    { JUMP, .name = "to_weft_dns" } } },
 	{ "input", "no query is this long", NAMES,
 	  { { TO_WEFT_DNS, IPPROTO_UDP }, { IIF, VETH }, { LONGER_THAN_A_QUERY },
 	    { COUNT_DROP, DROP_DNS_FLOOD } } },
@@ -210,17 +253,17 @@ const struct row rules[] = {
 	{ "input", "Weft's ports are closed to the tunnel", ALWAYS,
 	  { { IIF, OVERLAY }, { TO_WEFT_PORT }, { COUNT_DROP, DROP_NOT_NODE } } },
 	{ "input", "from another node or its pods", PLAIN_MACHINE,
-	  { { IIF, OVERLAY }, { JUMP, .chain = "overlay_to_host" } } },
+	  { { IIF, OVERLAY }, { JUMP, .name = "overlay_to_host" } } },
 	{ "input", "from another node or its pods", PLAIN_MACHINE | NATIVE_ROUTING,
 	  { { DADDR, OVERLAY_IP }, { IIF, UNDERLAY }, { SADDR, RANGE },
-	    { JUMP, .chain = "overlay_to_host" } } },
+	    { JUMP, .name = "overlay_to_host" } } },
 	{ "input", "only members send through the tunnel", ALWAYS,
 	  { { UDP_DPORT, VXLAN }, { SADDR_IN, NFT_MEMBERS, NOT }, { COUNT_DROP, DROP_STRANGER } } },
 	/* With a separate chain, IPv4 packets skip all IPv6 rules in one comparison. */
 	{ "input", "IPv6", ALWAYS,
-	  { { FAMILY, NFPROTO_IPV6 }, { JUMP, .chain = "input6" } } },
+	  { { FAMILY, NFPROTO_IPV6 }, { JUMP, .name = "input6" } } },
 	{ "input", "the source inside a tunnel packet", ALWAYS,
-	  { { UDP_DPORT, VXLAN }, { GOTO, .chain = "check_vxlan_source" } } },
+	  { { UDP_DPORT, VXLAN }, { GOTO, .name = "check_vxlan_source" } } },
 
 	/* The tunnel leads past the provider's firewall and the home's router, on which this host's
 	 * services may rely. A host port is forwarded, and does not come here. */
@@ -229,7 +272,7 @@ const struct row rules[] = {
 	{ "overlay_to_host", "answers", ALWAYS,
 	  { { CT_DIRECTION, IP_CT_DIR_REPLY }, { RETURN } } },
 	{ "overlay_to_host", "a route to this host", ALWAYS,
-	  { { ROUTE_MARK }, { RETURN } } },
+	  { { MARK, MARK_AT_GATEWAY }, { RETURN } } },
 	{ "overlay_to_host", "ping", DUAL,
 	  { { PING }, { RETURN } } },
 	{ "overlay_to_host", "this host is closed to other nodes' pods", ALWAYS,
@@ -248,7 +291,7 @@ const struct row rules[] = {
 	{ "relay_vxlan", "only for pairs that have asked", ALWAYS,
 	  { { NOT_RELAYED, NFT_RELAY_VXLAN_PAIRS6 }, { DROP } } },
 	{ "relay_vxlan", "VXLAN between two other nodes", ALWAYS,
-	  { { COUNT_RELAYED } } },
+	  { { COUNT, NFT_RELAYED } } },
 
 	/* "Bare" probes test the underlay without a tunnel, and arrive on WireGuard's port. We
 	 * redirect them to the agent's probe port after the host's firewall has run, so that no
@@ -293,15 +336,15 @@ const struct row rules[] = {
 	  { { SADDR, RANGE }, { TO_WEFT_PORT }, { COUNT_DROP, DROP_NOT_NODE } } },
 
 	{ "forward", "only the first packet of a flow is judged", ALWAYS,
-	  { { CT_UNKNOWN }, { IIF, VETH, NOT }, { JUMP, .chain = "forward_new" } } },
+	  { { CT_UNKNOWN }, { IIF, VETH, NOT }, { JUMP, .name = "forward_new" } } },
 	/* Conntrack relates an error to the flow that it quotes, whoever has sent it. No router
 	 * outside ever sees the packets between two pods. */
 	{ "forward", "an error about a packet between pods", DUAL,
 	  { { ICMP }, { CT_STATE, IP_CT_RELATED }, { QUOTES_RANGE }, { DADDR, RANGE },
-	    { IIF, OVERLAY, NOT }, { GOTO, .chain = "outside_to_range" } } },
+	    { IIF, OVERLAY, NOT }, { GOTO, .name = "outside_to_range" } } },
 
 	/* The fast path repeats what the kernel did with a packet, unless that has a mark.
-	 * MARK_AT_GATEWAY does not count, because io/access removes it before the packet leaves. */
+	 * MARK_AT_GATEWAY does not count, because chain `route_finish` removes it. */
 	{ "forward", "an exit leads back to a pod", FAST_PATH | DUAL,
 	  { { DADDR, RANGE }, { KEEP_SLOW, MARK_AT_GATEWAY } } },
 	/* A packet without a conntrack entry has missed NAT, and would teach the fast path to skip
@@ -333,13 +376,13 @@ const struct row rules[] = {
 	{ "forward_new", "from the overlay to a local pod", ALWAYS,
 	  { { IIF, OVERLAY }, { OIF, VETH }, { RETURN } } },
 	{ "forward_new", "from the overlay to elsewhere", ALWAYS,
-	  { { IIF, OVERLAY }, { GOTO, .chain = "overlay_to_outside" } } },
+	  { { IIF, OVERLAY }, { GOTO, .name = "overlay_to_outside" } } },
 	{ "forward_new", "to a local pod", ALWAYS,
-	  { { OIF, VETH }, { GOTO, .chain = "outside_to_pods" } } },
+	  { { OIF, VETH }, { GOTO, .name = "outside_to_pods" } } },
 	{ "forward_new", "to another node's pod", ALWAYS,
-	  { { OIF, OVERLAY }, { GOTO, .chain = "outside_to_pods" } } },
+	  { { OIF, OVERLAY }, { GOTO, .name = "outside_to_pods" } } },
 	{ "forward_new", "to another node's pod", NATIVE_ROUTING,
-	  { { OIF, UNDERLAY }, { DADDR, RANGE }, { GOTO, .chain = "outside_to_pods" } } },
+	  { { OIF, UNDERLAY }, { DADDR, RANGE }, { GOTO, .name = "outside_to_pods" } } },
 	/* With br_netfilter, frames that a bridge switches between its own ports pass the forward
 	 * hook too. They are not being routed, so exempt them from the drop rules below. */
 	{ "forward_new", "within a bridge", NOT_A_ROUTER,
@@ -356,8 +399,8 @@ const struct row rules[] = {
 
 	{ "overlay_to_outside", "a host port or a Service", ALWAYS,
 	  { { CT_STATUS, IPS_DST_NAT }, { RETURN } } },
-	{ "overlay_to_outside", "a route through this node", GATEWAY,
-	  { { ROUTE_MARK }, { RETURN } } },
+	{ "overlay_to_outside", "a route through this node", ALWAYS,
+	  { { MARK, MARK_AT_GATEWAY }, { RETURN } } },
 	/* The `relay_wg` chain disables conntrack for the packets that it relays, so an untracked
 	 * packet here belongs to a pair of nodes that we relay for. */
 	{ "overlay_to_outside", "WireGuard between two other nodes", RELAYING,
@@ -372,7 +415,7 @@ const struct row rules[] = {
 	{ "outside_to_pods", "a node on a native route", NATIVE_ROUTING,
 	  { { SADDR_IN, NFT_MEMBERS }, { IIF, UNDERLAY }, { OIF, VETH }, { RETURN } } },
 	{ "outside_to_pods", "WEFT_ALLOW_FROM", ALWAYS,
-	  { { SADDR, EACH_ALLOWED }, { RETURN } } },
+	  { { SADDR, ITS }, { RETURN } }, each_allowed },
 	{ "outside_to_pods", "a ClusterIP, and the source is not in WEFT_ALLOW_FROM", DUAL,
 	  { { TO_CLUSTER_IP }, { COUNT_DROP, DROP_OUTSIDER } } },
 	{ "outside_to_pods", "a host port, a published port or a Service", ALWAYS,
@@ -432,7 +475,7 @@ const struct row rules[] = {
 	  { { TCP_DPORT, PROBES }, { DADDR, OVERLAY_IP }, { SADDR, RANGE }, { FROM_OVERLAY_IP },
 	    { DNAT_TO_MIRROR } } },
 
-	/* Other nodes reach this Node's own address through the tunnel (io/access/nodes.c). A UDP
+	/* Other nodes reach this Node's own address through the tunnel (rules_nodes.c). A UDP
 	 * server that is bound to no address would answer from the tunnel's. */
 	{ "node_prerouting", "a UDP answer keeps the Node's address", IPV4_UNDERLAY,
 	  { { IIF, WIREGUARD }, { L4PROTO, IPPROTO_UDP }, { DADDR, UNDERLAY_IP },
@@ -470,7 +513,7 @@ const struct row rules[] = {
 	{ "postrouting", "stays in the range", ALWAYS,
 	  { { OIF, VETH }, { ACCEPT } } },
 	{ "postrouting", "sees pods' own addresses", ALWAYS,
-	  { { DADDR, EACH_UNMASQUERADED }, { ACCEPT } } },
+	  { { DADDR, ITS }, { ACCEPT } }, each_unmasqueraded },
 	{ "postrouting", "kube-proxy decides about these", ALWAYS,
 	  { { KUBE_MARK }, { ACCEPT } } },
 	{ "postrouting", "stays in the range", IPV6,
@@ -494,13 +537,13 @@ const struct row rules[] = {
 	  { { UDP_DPORT, WG }, { IIF, OVERLAY }, { OIF, OVERLAY }, { FROM_OVERLAY_IP },
 	    { SET_SADDR_TO_NODE } } },
 	{ "postrouting_filter", "packets for another node", ALWAYS,
-	  { { OIF, OVERLAY }, { JUMP, .chain = "to_other_nodes" } } },
+	  { { OIF, OVERLAY }, { JUMP, .name = "to_other_nodes" } } },
 	{ "postrouting_filter", "packets for another node", NATIVE_ROUTING,
-	  { { OIF, UNDERLAY }, { DADDR, RANGE }, { JUMP, .chain = "to_other_nodes" } } },
+	  { { OIF, UNDERLAY }, { DADDR, RANGE }, { JUMP, .name = "to_other_nodes" } } },
 	{ "postrouting_filter", "packets of this host's programs", ALWAYS,
-	  { { UNPRIVILEGED }, { JUMP, .chain = "from_local_programs" } } },
+	  { { UNPRIVILEGED }, { JUMP, .name = "from_local_programs" } } },
 	{ "postrouting_filter", "translated connections", ALWAYS,
-	  { { CT_STATUS, IPS_NAT_MASK }, { GOTO, .chain = "check_nat" } } },
+	  { { CT_STATUS, IPS_NAT_MASK }, { GOTO, .name = "check_nat" } } },
 
 	/* Lower the MSS in SYNs that go to another node, so that the connection's segments fit the
 	 * route's MTU. Incoming SYNs need no rule, because the sending node has applied this
@@ -526,12 +569,10 @@ const struct row rules[] = {
 	{ "from_local_programs", "the tunnel's port is closed to programs", ALWAYS,
 	  { { UDP_DPORT, VXLAN }, { OIF, VETH, NOT }, { COUNT_DROP, DROP_NOT_NODE } } },
 
-	/* The node itself passes all policies, and its packets miss chain `policy_forward`. */
-	{ "check_nat", "a visitor is an outsider", HOST_PORTS | PLAIN_MACHINE | POLICY,
-	  { { SADDR, VISITOR }, { JUMP, .chain = "policy_request" } } },
-	/* `policy_forward` has seen the address that this visitor claimed. */
-	{ "check_nat", "a disguised visitor is an outsider", GATEWAY | POLICY | DUAL,
-	  { { SADDR, VISITOR }, { JUMP, .chain = "policy_request" } } },
+	/* Chain `policy_forward` has seen the address that a disguised visitor claimed. It has not
+	 * seen one that docker-proxy brings, and the node itself passes all policies. */
+	{ "check_nat", "a visitor is an outsider", POLICY | DUAL,
+	  { { SADDR, VISITOR }, { JUMP, .name = "policy_request" } } },
 	/* This chain keeps translated packets away from Weft's ports. A client may happen to use
 	 * one of those as its source port, so let TCP replies through. UDP replies are not exempt:
 	 * a pod could send from the VXLAN port, and have the server reply with a forged tunnel
@@ -584,9 +625,9 @@ const struct row rules[] = {
 	 * `policy_exceptions`, which accepts a few that policies must not block.
 	 */
 	{ "policy_forward", "answers", ALWAYS,
-	  { { CT_DIRECTION, IP_CT_DIR_REPLY }, { GOTO, .chain = "policy_reply" } } },
+	  { { CT_DIRECTION, IP_CT_DIR_REPLY }, { GOTO, .name = "policy_reply" } } },
 	{ "policy_forward", "all other packets", ALWAYS,
-	  { { GOTO, .chain = "policy_request" } } },
+	  { { GOTO, .name = "policy_request" } } },
 
 	{ "policy_input", "policies apply only to pods", ALWAYS,
 	  { { IIF, VETH, NOT }, { ACCEPT } } },
@@ -599,10 +640,10 @@ const struct row rules[] = {
 	{ "policy_input", "weft-dns decides what a pod may ask", NAMES,
 	  { { TO_WEFT_DNS, IPPROTO_TCP }, { ACCEPT } } },
 	{ "policy_input", "the node is a destination like others", ALWAYS,
-	  { { GOTO, .chain = "policy_request_from_pod" } } },
+	  { { GOTO, .name = "policy_request_from_pod" } } },
 
 	{ "policy_request", "the sender's egress", ALWAYS,
-	  { { IIF, VETH }, { JUMP, .chain = "policy_request_from_pod" } } },
+	  { { IIF, VETH }, { JUMP, .name = "policy_request_from_pod" } } },
 	{ "policy_request", "the receiver's ingress", ALWAYS,
 	  { { OIF_VMAP, NFT_INGRESS_POLICY } } },
 	{ "policy_request", "an unknown pod is closed", ALWAYS,
@@ -617,9 +658,9 @@ const struct row rules[] = {
 	{ "policy_reply", "TCP stalls without the client's packets", ALWAYS,
 	  { { L4PROTO, IPPROTO_TCP }, { ACCEPT } } },
 	{ "policy_reply", "any pod can write an ICMP error", ALWAYS,
-	  { { CT_STATE, IP_CT_RELATED }, { GOTO, .chain = "policy_request" } } },
+	  { { CT_STATE, IP_CT_RELATED }, { GOTO, .name = "policy_request" } } },
 	{ "policy_reply", "the server's ingress", ALWAYS,
-	  { { IIF, VETH }, { JUMP, .chain = "policy_reply_from_pod" } } },
+	  { { IIF, VETH }, { JUMP, .name = "policy_reply_from_pod" } } },
 	{ "policy_reply", "the client's egress", ALWAYS,
 	  { { OIF_VMAP, NFT_EGRESS_REPLY_POLICY } } },
 	{ "policy_reply", "an unknown pod is closed", ALWAYS,
@@ -634,7 +675,10 @@ const struct row rules[] = {
 	{ "policy_exceptions", "ICMP errors from elsewhere", DUAL,
 	  { { CT_STATE, IP_CT_RELATED }, { ICMP }, { IIF, VETH, NOT }, { ACCEPT } } },
 	{ "policy_exceptions", "a pod's ICMP errors", DUAL,
-	  { { CT_STATE, IP_CT_RELATED }, { ICMP }, { JUMP, .chain = "check_pod_icmp" } } },
+	  { { CT_STATE, IP_CT_RELATED }, { ICMP }, { JUMP, .name = "check_pod_icmp" } } },
 	{ 0 },
 };
 /* clang-format on */
+
+/* Pods keep the rules that a kernel can have, and status says what the others would have done. */
+const struct subject rules_pods = { "", "pods", 0, rows, .chains = chains };

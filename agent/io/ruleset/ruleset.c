@@ -12,6 +12,7 @@
 #include "io/ruleset/ruleset.h"
 
 #include <errno.h>
+#include <linux/netfilter.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -88,6 +89,13 @@ struct ruleset {
 	struct ruleset_items want;
 	struct ruleset_items have; /* the kernel's table, as last read or written */
 	struct elements sets[NFT_SETS];
+	struct address_sets address_sets;
+	struct arena lists; /* holds settings.lans and settings.nodes */
+	uint64_t access_serial;
+	unsigned had;      /* the subjects of ruleset_has_had() */
+	bool is_releasing; /* the next read shows a subject that has been held */
+	bool is_miswired;  /* another program has changed the table netdev weft */
+	bool wiring_due;
 	struct ruleset_filter filter;
 	struct ruleset_counts counts;
 	struct ruleset_doubts doubts;
@@ -101,7 +109,7 @@ struct ruleset {
 	bool audit;          /* the next pass must read the table if the generation has changed */
 	uint32_t generation; /* the ruleset's generation just before we last read the table */
 	uint32_t reads;
-	/* Counts our commits that may have changed the rules and sets of rules.c. After such a
+	/* Counts our commits that may have changed the fixed rules and sets. After such a
 	 * commit, the flows that rules had recorded in set `asked_pods` may be lost. */
 	uint32_t rewrites;
 	uint32_t found;    /* changes by other programs that the last read found */
@@ -111,8 +119,12 @@ struct ruleset {
 
 struct ruleset *ruleset_new(struct log *log, struct netlink *nl, struct netlink *monitor)
 {
+	static const struct want_access unknown;
 	struct ruleset *ruleset = xcalloc(1, sizeof(*ruleset));
 
+	arena_init(&ruleset->lists, ARENA_UNLIMITED);
+	ruleset->settings.access = &unknown;
+	ruleset->settings.held = (1u << SUBJECTS) - 1;
 	ruleset->log = log;
 	ruleset->nl = nl;
 	ruleset->monitor = monitor;
@@ -131,6 +143,8 @@ void ruleset_free(struct ruleset *ruleset)
 		return;
 	firewall_free(ruleset->firewall);
 	ruleset_filter_done(&ruleset->filter);
+	address_sets_done(&ruleset->address_sets);
+	arena_done(&ruleset->lists);
 	ruleset_items_done(&ruleset->want);
 	ruleset_items_done(&ruleset->have);
 	for (enum ruleset_set set = 0; set < NFT_SETS; set++)
@@ -138,32 +152,107 @@ void ruleset_free(struct ruleset *ruleset)
 	free(ruleset);
 }
 
+/* Counts through nft_sets[] and the subjects' sets of addresses. Returns NULL after the last. */
+static struct elements *set_at(struct ruleset *ruleset, size_t i)
+{
+	if (i < NFT_SETS)
+		return &ruleset->sets[i];
+	i -= NFT_SETS;
+	return i < ruleset->address_sets.n ? &ruleset->address_sets.items[i]->elements : NULL;
+}
+
+#define FOR_EACH_SET(set, ruleset) \
+	for (size_t i_of_set = 0; ((set) = set_at(ruleset, i_of_set)); i_of_set++)
+
 /* ---- recording what the next pass must write */
 
-static void follow_settings(struct ruleset *ruleset)
+static void follow_firewall(struct ruleset *ruleset)
 {
+	const struct want_access *access = ruleset->settings.access;
 	struct firewall_want firewall = {
 		.open = ruleset->settings.config->open_forward,
 		.transports = ruleset->settings.transports,
 		.conntrack = !ruleset->settings.lacks[NFT_PART_CONNTRACK],
 		.ranges = { ruleset->settings.range, ruleset->settings.range6 },
-		.is_gateway = ruleset->settings.is_gateway,
-		.has_targets = ruleset->settings.has_targets,
+		.is_gateway = access->front.has_entries,
 		.allowed = &ruleset->settings.config->allowed,
 	};
 
+	for (size_t i = 0; i < access->n_routes; i++)
+		firewall.is_gateway |= access->routes[i].gateway.state == GATEWAY_HERE;
+	for (size_t i = 0; i < access->front.n_publications; i++)
+		firewall.has_targets |= access->front.publications[i].local.n > 0;
 	memcpy(firewall.tunnel, ruleset->settings.tunnel, sizeof(firewall.tunnel));
 	firewall_want(ruleset->firewall, &firewall);
-	ruleset_items_want(&ruleset->want, &ruleset->settings);
+}
+
+/* `have` lacks the objects of a held subject, so we read the table again when one is released. */
+static void follow_subjects(struct ruleset *ruleset)
+{
+	struct ruleset_settings *settings = &ruleset->settings;
+
+	for (enum ruleset_subject subject = 0; subject < SUBJECTS; subject++)
+		if (settings->held & 1u << subject && subject_is_known(settings, subject)) {
+			settings->held &= ~(1u << subject);
+			ruleset->stale = ruleset->is_releasing = true;
+		}
+	follow_firewall(ruleset);
+	address_sets_follow(&ruleset->address_sets, settings);
+	ruleset_claims_want(ruleset->sets, &settings->access->front);
+	ruleset_items_want(&ruleset->want, settings);
+	if (!ruleset_items_equal(&ruleset->want, &ruleset->have))
+		ruleset->differs = true;
+}
+
+static void follow_settings(struct ruleset *ruleset)
+{
+	follow_subjects(ruleset);
 	ruleset->differs = ruleset->filter.review = true;
 	ruleset_ports_want_own(&ruleset->sets[NFT_WEFT_PORTS], &ruleset->settings);
 	for (enum ruleset_set set = 0; set < NFT_SETS; set++)
 		elements_review(&ruleset->sets[set]);
 }
 
-uint32_t ruleset_table_flags(const struct ruleset *ruleset)
+const struct ruleset_settings *ruleset_settings(const struct ruleset *ruleset)
 {
-	return ruleset->settings.table_flags;
+	return &ruleset->settings;
+}
+
+bool ruleset_has_had(const struct ruleset *ruleset, enum ruleset_subject subject)
+{
+	return ruleset->had & 1u << subject;
+}
+
+static bool has_lists(const struct ruleset_settings *settings, struct prefix_list lans,
+		      struct address_list nodes)
+{
+	if (settings->lans.n != lans.n || settings->nodes.n != nodes.n)
+		return false;
+	for (size_t i = 0; i < lans.n; i++)
+		if (!ip_prefix_eq(settings->lans.items[i], lans.items[i]))
+			return false;
+	for (size_t i = 0; i < nodes.n; i++)
+		if (settings->nodes.items[i] != nodes.items[i])
+			return false;
+	return true;
+}
+
+void ruleset_want_access(struct ruleset *ruleset, const struct want_access *access,
+			 struct prefix_list lans, struct address_list nodes)
+{
+	struct ruleset_settings *settings = &ruleset->settings;
+
+	if (ruleset->access_serial == access->serial && has_lists(settings, lans, nodes))
+		return;
+	arena_reset(&ruleset->lists);
+	lans.items = arena_memdup(&ruleset->lists, lans.items, lans.n * sizeof(*lans.items));
+	nodes.items = arena_memdup(&ruleset->lists, nodes.items, nodes.n * sizeof(*nodes.items));
+	ruleset->access_serial = access->serial;
+	settings->access = access;
+	settings->lans = lans;
+	settings->nodes = nodes;
+	if (ruleset->want.n > 0)
+		follow_subjects(ruleset);
 }
 
 void ruleset_want(struct ruleset *ruleset, const struct forward *forward)
@@ -485,6 +574,10 @@ static bool on_message(struct ruleset *ruleset, const struct nlmsghdr *message)
 		return false;
 	if (may_stop_flows(message))
 		ruleset->doubts.all = true;
+	if (nft_is_in(message, NFPROTO_NETDEV)) {
+		ruleset->is_miswired |= message->nlmsg_pid != 0;
+		return ruleset->wiring_due = true;
+	}
 	if (!nft_is_ours(message))
 		return firewall_notify(ruleset->firewall, message);
 	if (message->nlmsg_type == NFT_TYPE(NFT_MSG_NEWRULE))
@@ -495,7 +588,7 @@ static bool on_message(struct ruleset *ruleset, const struct nlmsghdr *message)
 
 static void invalidate_all(struct ruleset *ruleset)
 {
-	ruleset->stale = true;
+	ruleset->stale = ruleset->wiring_due = true;
 	firewall_invalidate(ruleset->firewall);
 }
 
@@ -528,7 +621,7 @@ static void report_change(void *arg, const char *fact, const char *decision)
 {
 	struct ruleset *ruleset = arg;
 
-	if (ruleset->settled && ruleset->found++ < REPAIRS_LOGGED)
+	if (ruleset->settled && !ruleset->is_releasing && ruleset->found++ < REPAIRS_LOGGED)
 		log_line(ruleset->log, LOG_WARN, "table inet weft: %s by another program -> %s",
 			 fact, decision);
 }
@@ -552,6 +645,26 @@ static void adopt_table(struct ruleset *ruleset, const struct ruleset_items *is)
 	ruleset_items_want(&ruleset->want, &ruleset->settings);
 }
 
+/* Takes the objects of held subjects out of `is`, so that no comparison sees them. A subject that
+ * the kernel does not have is no longer held, because nothing of it could be lost. */
+static void hide_held(struct ruleset *ruleset, struct ruleset_items *is)
+{
+	unsigned found = ruleset_items_subjects(is);
+
+	ruleset->had |= found;
+	if (ruleset->settings.held & ~found) {
+		ruleset->settings.held &= found;
+		follow_subjects(ruleset);
+	}
+	ruleset_items_remove(is, ruleset->settings.held);
+}
+
+/* Returns true if the table has objects of the previous agent's, which we could not rebuild. */
+static bool has_inherited(const struct ruleset *ruleset)
+{
+	return ruleset->settings.held || ruleset_filter_holds(&ruleset->filter);
+}
+
 /* Reads the table's objects and rules from the kernel into ruleset->have. Returns 1 if the table
  * must be recreated. */
 static int read_items(struct ruleset *ruleset, struct err *err)
@@ -561,7 +674,7 @@ static int read_items(struct ruleset *ruleset, struct err *err)
 					   .first = !ruleset->filter.adopted,
 					   .report = report_change,
 					   .arg = ruleset };
-	int result = ruleset_read_items(ruleset->nl, &is, err);
+	int result = ruleset_read_items(ruleset->nl, NFPROTO_INET, &is, err);
 
 	if (result == 0)
 		result = policy_objects_read(&ruleset->filter.objects, &is, &reading, err);
@@ -569,6 +682,7 @@ static int read_items(struct ruleset *ruleset, struct err *err)
 		ruleset_items_done(&is);
 		return result;
 	}
+	hide_held(ruleset, &is);
 	for (size_t i = 0; i < ruleset->have.n; i++) {
 		struct ruleset_item *chain =
 			ruleset_items_find(&is, NFT_ITEM_CHAIN, ruleset->have.items[i].name);
@@ -595,6 +709,7 @@ static int read_items(struct ruleset *ruleset, struct err *err)
 static int read_table(struct ruleset *ruleset, struct err *err)
 {
 	int result = nft_read_generation(ruleset->nl, &ruleset->generation, err);
+	struct elements *set;
 	bool recreate = false;
 
 	ruleset->found = 0;
@@ -604,11 +719,10 @@ static int read_table(struct ruleset *ruleset, struct err *err)
 	recreate = result > 0;
 	if (result >= 0)
 		result = ruleset_read_counters(ruleset->nl, false, &ruleset->counts, err);
-	for (enum ruleset_set set = 0; set < NFT_SETS && result >= 0; set++)
-		if (!(nft_sets[set].flags & NFT_SET_EVAL) &&
-		    ruleset_items_find(&ruleset->have, NFT_ITEM_SET, nft_sets[set].name)) {
-			result = elements_read(&ruleset->sets[set], ruleset->nl, report_change,
-					       ruleset, err);
+	FOR_EACH_SET (set, ruleset)
+		if (result >= 0 && !(set->set->flags & NFT_SET_EVAL) &&
+		    ruleset_items_find(&ruleset->have, NFT_ITEM_SET, set->set->name)) {
+			result = elements_read(set, ruleset->nl, report_change, ruleset, err);
 			recreate = recreate || result > 0;
 		}
 	if (ruleset->found > REPAIRS_LOGGED)
@@ -618,6 +732,7 @@ static int read_table(struct ruleset *ruleset, struct err *err)
 	ruleset->repairs += ruleset->found;
 	if (result < 0)
 		return result;
+	ruleset->is_releasing = false;
 	ruleset_filter_note_read(&ruleset->filter, &ruleset->sets[NFT_PODS]);
 	return recreate ||
 	       (ruleset->have.n > 0 &&
@@ -638,22 +753,25 @@ static void plan_table(struct ruleset *ruleset, bool recreate)
 	}
 }
 
-/* Decides whether to lock the table, so that `nft flush ruleset` cannot remove the policies.
- * Locking has a cost: if the operator saves the host's ruleset with a locked table in it, the file
- * cannot be loaded again. We therefore wait until a policy restricts some pod. Returns true if the
- * table must be recreated to change its flags. */
+/* Decides whether to lock the table, so that `nft flush ruleset` cannot remove the policies, or
+ * send a pod that has an exit out by this host's own line. Locking has a cost: if the operator
+ * saves the host's ruleset with a locked table in it, the file cannot be loaded again. We therefore
+ * wait until a policy or an exit restricts some pod. Returns true if the table must be recreated to
+ * change its flags. */
 static bool plan_lock(struct ruleset *ruleset)
 {
 	struct ruleset_settings *settings = &ruleset->settings;
 	bool is = settings->table_flags != 0;
-	bool wanted = settings->config->lock_table && (is || settings->filtering);
+	bool wanted = settings->config->lock_table &&
+		      (is || settings->filtering || settings->access->front.senders.n > 0);
 
-	if (wanted == is || ruleset->cannot_lock || ruleset_filter_holds(&ruleset->filter))
+	if (wanted == is || ruleset->cannot_lock || has_inherited(ruleset))
 		return false;
 	ruleset->cannot_lock = wanted && !ruleset_can_lock(ruleset->nl);
 	if (ruleset->cannot_lock)
 		return false;
 	settings->table_flags = wanted ? TABLE_LOCKED : 0;
+	ruleset->wiring_due = true;
 	follow_settings(ruleset);
 	plan_table(ruleset, true);
 	return true;
@@ -670,25 +788,30 @@ static void put_policy_removals(struct ruleset *ruleset, struct netlink_batch *b
 	policy_objects_put_removals(&ruleset->filter.objects, batch);
 }
 
-static void put_elements(struct ruleset *ruleset, enum ruleset_set set, bool recreate,
+static bool keeps_extras(const struct ruleset_settings *settings, enum ruleset_extra extra)
+{
+	return (extra == NFT_EXTRA_RELEARNT && !settings->access->is_complete) ||
+	       (extra >= NFT_EXTRA_WAITS && !settings->peers_known) ||
+	       (extra == NFT_EXTRA_RELAY && !settings->relays_known);
+}
+
+static void put_elements(struct ruleset *ruleset, struct elements *set, bool recreate,
 			 struct netlink_batch *batch)
 {
-	enum ruleset_extra extra = nft_sets[set].extra;
-	bool keep = (extra >= NFT_EXTRA_WAITS && !ruleset->settings.peers_known) ||
-		    (extra == NFT_EXTRA_RELAY && !ruleset->settings.relays_known);
+	const struct ruleset_set_kind *kind = set->set;
+	bool keep = keeps_extras(&ruleset->settings, kind->extra);
 
-	if (ruleset->differs &&
-	    (recreate || !ruleset_items_agree(&ruleset->have, &ruleset->want, NFT_ITEM_SET,
-					      nft_sets[set].name)))
-		elements_note_empty(&ruleset->sets[set], keep);
-	if (!ruleset_items_find(&ruleset->want, NFT_ITEM_SET, nft_sets[set].name))
+	if (ruleset->differs && (recreate || !ruleset_items_agree(&ruleset->have, &ruleset->want,
+								  NFT_ITEM_SET, kind->name)))
+		elements_note_empty(set, keep);
+	if (!ruleset_items_find(&ruleset->want, NFT_ITEM_SET, kind->name))
 		return;
 	/* Delete first in a map, because the same key may be added again with a new value. */
-	if (nft_sets[set].data_len > 0 && !keep)
-		elements_put(&ruleset->sets[set], batch, NFT_MSG_DELSETELEM);
-	elements_put(&ruleset->sets[set], batch, NFT_MSG_NEWSETELEM);
+	if (kind->data_len > 0 && !keep)
+		elements_put(set, batch, NFT_MSG_DELSETELEM);
+	elements_put(set, batch, NFT_MSG_NEWSETELEM);
 	if (!keep)
-		elements_put(&ruleset->sets[set], batch, NFT_MSG_DELSETELEM);
+		elements_put(set, batch, NFT_MSG_DELSETELEM);
 }
 
 /* After a commit, records which flows on the fast path must be checked against the new rules. */
@@ -710,6 +833,7 @@ static int write_table(struct ruleset *ruleset, bool recreate, struct ruleset_re
 {
 	static const struct ruleset_items nothing;
 	struct netlink_batch batch = nft_begin(ruleset->nl, NFT_ANY_GENERATION);
+	struct elements *set;
 	int result;
 
 	plan_table(ruleset, recreate);
@@ -723,19 +847,21 @@ static int write_table(struct ruleset *ruleset, bool recreate, struct ruleset_re
 		ruleset_items_put(&batch, recreate ? &nothing : &ruleset->have, &ruleset->want,
 				  &ruleset->settings, &ruleset->counts);
 	policy_objects_put_new(&ruleset->filter.objects, &batch);
-	for (enum ruleset_set set = 0; set < NFT_SETS; set++)
+	FOR_EACH_SET (set, ruleset)
 		put_elements(ruleset, set, recreate, &batch);
 	report->sent = (uint32_t)batch.n - 1;
 	result = nft_quiet_commit(&batch, ruleset->monitor, &ruleset->missed, err);
-	for (enum ruleset_set set = 0; set < NFT_SETS; set++)
-		elements_settle(&ruleset->sets[set], result == 0);
+	FOR_EACH_SET (set, ruleset)
+		elements_settle(set, result == 0);
 	policy_objects_settle(&ruleset->filter.objects, result == 0);
 	if (result < 0)
 		return result;
 	if (ruleset->differs && report->sent > 0)
 		ruleset->rewrites++;
-	if (ruleset->differs)
+	if (ruleset->differs) {
 		ruleset_items_copy(&ruleset->have, &ruleset->want);
+		ruleset->had |= ruleset_items_subjects(&ruleset->have);
+	}
 	/* If we have just repaired the table, its damaged rules may have let forbidden flows onto
 	 * the fast path. All flows must then be checked again, as after a stricter policy. */
 	note_doubts(ruleset, ruleset->filter.narrowed || (ruleset->stale && report->sent > 0));
@@ -759,6 +885,7 @@ static bool follow_parts(struct ruleset *ruleset, bool changed)
 {
 	if (changed)
 		follow_settings(ruleset);
+	ruleset->wiring_due |= changed;
 	return changed;
 }
 
@@ -809,9 +936,8 @@ static int change_table(struct ruleset *ruleset, struct ruleset_report *report, 
 	} while ((result == -ENOENT || result == -EOPNOTSUPP) &&
 		 follow_parts(ruleset, features_find_missing(ruleset->nl, &ruleset->settings)));
 	/* As a last resort, recreate the table. That cannot help after -EPERM, which means that
-	 * another program owns it. We also avoid it while pods use policy chains inherited from the
-	 * previous agent, because we could not rebuild those chains. */
-	if (result < 0 && result != -EPERM && !ruleset_filter_holds(&ruleset->filter))
+	 * another program owns it. We also avoid it while it has inherited objects. */
+	if (result < 0 && result != -EPERM && !has_inherited(ruleset))
 		result = read_and_write(ruleset, true, report, err);
 	if (ruleset->missed)
 		ruleset->stale = ruleset->filter_due = true;
@@ -861,6 +987,76 @@ int ruleset_pass(struct ruleset *ruleset, struct ruleset_report *ret, struct err
 	ret->sent += firewall.sent;
 	ret->reopened = firewall.repaired;
 	return 0;
+}
+
+int ruleset_commit(struct ruleset *ruleset, struct err *err)
+{
+	struct err refused = { 0 };
+
+	if (!ruleset->settled)
+		return -EAGAIN;
+	if (change_table(ruleset, &(struct ruleset_report){ 0 }, &refused) < 0)
+		return err_set(err, refused.code, "table inet weft: %s", refused.text);
+	return 0;
+}
+
+static int write_wiring(struct ruleset *ruleset, const struct rtnl_links *links, struct err *err)
+{
+	struct ruleset_settings settings = ruleset->settings;
+
+	*err = (struct err){ 0 };
+	settings.links = links;
+	return wiring_write(ruleset->nl, &settings, ruleset->is_miswired, err);
+}
+
+int ruleset_wire(struct ruleset *ruleset, const struct rtnl_links *links, struct err *err)
+{
+	int result = write_wiring(ruleset, links, err);
+
+	while ((result == -ENOENT || result == -EOPNOTSUPP) &&
+	       follow_parts(ruleset, features_find_missing(ruleset->nl, &ruleset->settings)))
+		result = write_wiring(ruleset, links, err);
+	ruleset->wiring_due = false;
+	if (result < 0)
+		return err_wrap(err, "table netdev weft");
+	if (result > 0 && ruleset->is_miswired) {
+		ruleset->repairs++;
+		log_line(ruleset->log, LOG_WARN,
+			 "table netdev weft changed by another program -> restored");
+	}
+	ruleset->is_miswired = false;
+	return 0;
+}
+
+bool ruleset_wiring_is_due(const struct ruleset *ruleset)
+{
+	return ruleset->wiring_due;
+}
+
+int ruleset_read_claims(struct ruleset *ruleset, struct ruleset_claims *open,
+			struct ruleset_claims *spared, struct err *err)
+{
+	return ruleset_claims_read(ruleset->nl, NFT_OPEN_PORTS, open, err)
+		       ?: ruleset_claims_read(ruleset->nl, NFT_SPARED_PORTS, spared, err);
+}
+
+bool ruleset_count_flows(struct ruleset *ruleset, uint64_t *ret)
+{
+	if (!ruleset_items_find(&ruleset->have, NFT_ITEM_SET, nft_sets[NFT_ASKED_FLOWS].name) ||
+	    ruleset_read_counters(ruleset->nl, true, &ruleset->counts, &(struct err){ 0 }) < 0)
+		return false;
+	*ret = ruleset->counts.packets[NFT_REPORTED];
+	return true;
+}
+
+void ruleset_forget_flows(struct ruleset *ruleset)
+{
+	struct netlink_batch batch = nft_begin(ruleset->nl, NFT_ANY_GENERATION);
+
+	for (enum ruleset_set set = NFT_ASKED_FLOWS; set <= NFT_ANSWERED_FLOWS6; set++)
+		if (ruleset_items_find(&ruleset->have, NFT_ITEM_SET, nft_sets[set].name))
+			nft_put_ours(&batch, NFT_MSG_DELSETELEM, 0, nft_sets[set].name);
+	(void)nft_commit(&batch, NULL); /* otherwise they are reported a few seconds later */
 }
 
 void ruleset_report_errors(const struct ruleset *ruleset, struct kernel_report *report)

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * Maintains the nftables table `inet weft` over netlink. dataplane/dataplane.c states what it wants
- * and runs the passes; dataplane/veth.c allows a new pod's address.
+ * Maintains Weft's nftables tables over netlink: `inet weft`, and `netdev weft` for the few rules
+ * that work on frames. dataplane/dataplane.c states what it wants and runs the passes;
+ * dataplane/veth.c allows a new pod's address.
  *
  * This module remembers both the desired state and what it last wrote. A pass sends the difference
  * as one transaction, so packets never see a partial update, and the cost depends only on what has
@@ -10,7 +11,12 @@
  * after lost notifications, and after a rejected transaction. Changes to other programs' tables do
  * not cause a read.
  *
- *   rules.c           the fixed sets, chains and rules, as data; begin here
+ *   base_chains.c     all hooks and priorities, in the order of a packet's way; begin here
+ *   rules.c           the rules for pods, as rows in the language of rows.h
+ *   rules_*.c         the same for routes, Nodes, exits, published ports, clients, multicast, flows
+ *   sets.c            the sets with fixed names; address_sets.c and claims.c fill some others
+ *   rows.c, steps.c   choose the rows that apply, and translate them
+ *   subjects.c        says which subjects are wanted and known
  *   schema.c          the settings that they depend on; names and keys
  *   diff.c            reads, compares and writes chains, sets and counters
  *   elements.c        the same for the elements of a set; hostport.c fills the maps of host ports
@@ -19,6 +25,7 @@
  *   policy.c          says which chains each pod has
  *   features.c        finds the kernel modules that are missing
  *   ruleset.c         runs a pass
+ *   wiring.c          does so for the table netdev weft
  *
  * A pass also maintains our rules in other programs' forward chains (firewall/firewall.h).
  *
@@ -42,12 +49,27 @@
 #include "io/netlink/netlink.h"
 #include "io/nft/nft.h"
 
-/* ---- the table's objects and settings (schema.c, rules.c) */
+/* ---- the table's objects and settings (schema.c, rows.c) */
 
 /*
- * Describes the objects of table inet weft and the settings that they depend on. rules.c defines
- * the fixed objects, and private.h covers those created for network policies.
+ * Describes the objects of table inet weft and the settings that they depend on. The subjects
+ * define the fixed objects, and private.h covers those created for network policies.
  */
+
+/* Each subject has its rules in one file. Apart from the pods' they exist only while they are used.
+ * After a restart a subject is held: its chains and sets stay as they were found, until the core
+ * knows what they should be. */
+enum ruleset_subject {
+	SUBJECT_PODS,
+	SUBJECT_ROUTES,
+	SUBJECT_NODES,
+	SUBJECT_FRONT,
+	SUBJECT_PUBLISH,
+	SUBJECT_CLIENTS,
+	SUBJECT_MULTICAST,
+	SUBJECT_FLOWS,
+	SUBJECTS
+};
 
 enum ruleset_set {
 	NFT_MEMBERS, /* the underlay addresses of the nodes from which we accept VXLAN */
@@ -100,6 +122,24 @@ enum ruleset_set {
 	/* Maps from the node's address . protocol . port to a pod's address . port. */
 	NFT_HOST_PORTS,
 	NFT_HOST_PORTS6,
+	/* The published ports that this node has opened (protocol . first . last), and those among
+	 * them that it leaves to its own programs (protocol . port). */
+	NFT_OPEN_PORTS,
+	NFT_SPARED_PORTS,
+	/* The flows that have been reported lately (client . server . protocol . port), and the
+	 * rates of reports by address. Our nftables rules fill these sets. */
+	NFT_ASKED_FLOWS,
+	NFT_ASKED_FLOWS6,
+	NFT_ANSWERED_FLOWS,
+	NFT_ANSWERED_FLOWS6,
+	NFT_ASKING_CLIENTS,
+	NFT_ASKING_CLIENTS6,
+	NFT_ASKED_SERVERS,
+	NFT_ASKED_SERVERS6,
+	NFT_ANSWERED_CLIENTS,
+	NFT_ANSWERED_CLIENTS6,
+	NFT_ANSWERING_SERVERS,
+	NFT_ANSWERING_SERVERS6,
 	NFT_PODS6, /* pairs of a host veth and its pod's IPv6 address */
 	/* Verdict maps from a host veth to its pod's policy chain (private.h). The first two apply
 	 * to packets from the side that opened the connection, and the other two to replies. */
@@ -115,6 +155,7 @@ enum { NFT_MAPS = NFT_SETS - NFT_INGRESS_POLICY };
 enum {
 	/* The size of the largest set element in bytes, including any map value. */
 	NFT_KEY_MAX = 44,
+	NFT_ITEM_NAME_SIZE = 64, /* of a chain or set */
 };
 
 /* The nft program's codes for data types and byte orders (from its include/datatype.h). The type of
@@ -152,19 +193,26 @@ struct ruleset_settings {
 	uint16_t wg_port; /* WireGuard's UDP port, or 0 if WireGuard is not in use */
 	bool filtering;   /* some pod has a policy chain; ruleset.c sets this */
 	bool host_ports;  /* some pod has a host port; ruleset.c sets this */
-	bool is_gateway;  /* this node is the gateway of a route to an outside network */
-	bool has_targets; /* a local pod is the target of a published port */
 	bool is_router;   /* net.ipv4.ip_forward is on; ruleset.c sets this */
 	bool is_tolerant; /* conntrack's sysctls allow the fast path; ruleset.c sets this */
 	/* TABLE_LOCKED if other programs must be kept from changing the table, or else 0. ruleset.c
 	 * sets this. */
 	uint32_t table_flags;
 	bool lacks[NFT_PARTS]; /* features that the kernel lacks; features.c sets this */
+	bool records_flows;
+	const struct want_access *access; /* never NULL */
+	struct prefix_list lans;          /* the networks of this host's own addresses */
+	struct address_list nodes;        /* the addresses of Nodes that the tunnel leads to */
+	unsigned held;                    /* a bit mask of subjects; ruleset.c sets this */
+	/* The host's links. If they are set, these are the settings of the table netdev weft. */
+	const struct rtnl_links *links;
 };
 
 /* What to do with a set element that is in the kernel but not in the desired state. */
 enum ruleset_extra {
 	NFT_EXTRA_REMOVED,
+	/* Keep the element until want_access is complete, because it may be another node's pod. */
+	NFT_EXTRA_RELEARNT,
 	NFT_EXTRA_ADOPTED, /* keep it, because the set stores our state across restarts */
 	/* Keep the element until the peers are known. Just after a restart the desired state has no
 	 * peers yet, and removing their elements would interrupt their traffic. */
@@ -179,7 +227,7 @@ struct ruleset_set_kind {
 	/* The key's type and byte order use nft's codes, so that `nft list` can print the set. */
 	uint32_t key_type, key_len, key_order;
 	enum ruleset_extra extra;
-	unsigned when;  /* a bit mask of the conditions (rules.c) under which the set exists */
+	unsigned when;  /* a bit mask of the conditions (rows.h) under which the set exists */
 	uint32_t size;  /* the maximum number of elements; 0 lets the set grow */
 	uint32_t flags; /* NFT_SET_... flags; a map with data_len 0 is a verdict map */
 	uint32_t data_type, data_len;
@@ -190,19 +238,31 @@ struct ruleset_chain_kind {
 	const char *type; /* NULL for a regular chain, which has no hook */
 	uint32_t hook;
 	int32_t priority;
-	unsigned when; /* the conditions under which the chain and its rules exist */
+	const char *device; /* for the hook `ingress` */
 };
 
 extern const struct ruleset_set_kind nft_sets[NFT_SETS];
-extern const struct ruleset_chain_kind nft_chains[]; /* terminated by a NULL name */
-enum { NFT_RELAYED = DROP_REASONS, NFT_COUNTERS };
+enum { NFT_RELAYED = DROP_REASONS, NFT_REPORTED, NFT_COUNTERS };
 extern const char *const nft_counters[NFT_COUNTERS];
 
-/* Returns true if the settings meet all conditions in the bit mask `when` (see rules.c). */
+/* Returns true if the settings meet all conditions in the bit mask `when` (rows.h). */
 bool ruleset_holds(const struct ruleset_settings *settings, unsigned when);
 /* Calls `visit` for each fixed rule that these settings require, in the order in which the rules
  * appear in their chains. */
-void rules_each(const struct ruleset_settings *settings, nft_rule_visit visit, void *arg);
+void rows_each(const struct ruleset_settings *settings, nft_rule_visit visit, void *arg);
+/* The same for chains and sets, whose names are valid only during the call. `pods` has the elements
+ * of a subject's set of addresses, and is NULL for those of nft_sets[]. */
+typedef void (*ruleset_chain_visit)(void *arg, const struct ruleset_chain_kind *chain);
+typedef void (*ruleset_set_visit)(void *arg, const struct ruleset_set_kind *set,
+				  const struct address_list *pods);
+void rows_each_chain(const struct ruleset_settings *settings, ruleset_chain_visit visit, void *arg);
+void rows_each_set(const struct ruleset_settings *settings, ruleset_set_visit visit, void *arg);
+
+enum ruleset_subject subject_of_name(const char *name); /* takes that of a chain or set */
+bool subject_is_wanted(const struct ruleset_settings *settings, enum ruleset_subject subject);
+bool subject_is_known(const struct ruleset_settings *settings, enum ruleset_subject subject);
+/* Returns a part that the subject needs and the kernel lacks, or NFT_PARTS. */
+enum nft_part subject_lacks(const struct ruleset_settings *settings, enum ruleset_subject subject);
 
 /* Fills in the settings that come from `forward`, the core's description of how this node should
  * forward packets. The other settings are left unchanged. */
@@ -210,6 +270,11 @@ void ruleset_settings_fill(struct ruleset_settings *settings, const struct forwa
 
 /* Returns the IPv6 counterpart of an address in the pod range, or an empty address without IPv6. */
 struct ip ruleset_ip6_of(const struct ruleset_settings *settings, uint32_t ip);
+/* These return a pod's address and the pod range, for IPv4 if `len` is 4 and for IPv6 if it is
+ * 16. */
+struct ip ruleset_ip_of(const struct ruleset_settings *settings, uint32_t ip, uint8_t len);
+struct ip_prefix ruleset_range_of(const struct ruleset_settings *settings, uint8_t len);
+uint8_t ruleset_family_of(const struct ruleset_settings *settings); /* NFPROTO_... of the table */
 
 /* ---- names of policy objects, and keys of set elements */
 
@@ -291,6 +356,10 @@ void ruleset_key_of_pod(uint8_t key[static NFT_KEY_MAX], const char *host_if, st
  * available. Both return true if they have changed settings->lacks. */
 bool features_find_missing(struct netlink *nl, struct ruleset_settings *settings);
 bool features_find_new(struct netlink *nl, struct ruleset_settings *settings);
+
+/* Fails if the subject is wanted and the kernel lacks a part that it needs. */
+int features_check(const struct ruleset_settings *settings, enum ruleset_subject subject,
+		   struct err *err);
 
 bool ruleset_can_lock(struct netlink *nl);
 
@@ -387,6 +456,15 @@ void ruleset_want_ebpf(struct ruleset *ruleset, bool runs);
 /* Sets the Kubernetes Service ranges. Returns true if they have changed. */
 bool ruleset_want_services(struct ruleset *ruleset, const struct service_ranges *services);
 
+/* Sets what all subjects but the pods need. `access` must stay valid until the next call. The two
+ * lists are those of struct ruleset_settings, and are copied. */
+void ruleset_want_access(struct ruleset *ruleset, const struct want_access *access,
+			 struct prefix_list lans, struct address_list nodes);
+/* Shows the current settings, for example to features_check(). */
+const struct ruleset_settings *ruleset_settings(const struct ruleset *ruleset);
+/* Returns true if the kernel has had objects of this subject since the agent started. */
+bool ruleset_has_had(const struct ruleset *ruleset, enum ruleset_subject subject);
+
 /* Tells the ruleset that the compiled network policy, `filter`, has changed. The next pass writes
  * the listed changes to the kernel. We also keep the callbacks in `filter`, through which later
  * passes read the policy's chains and sets. */
@@ -412,7 +490,29 @@ bool ruleset_tick(struct ruleset *ruleset);
  * table is left unchanged if this fails, or if ruleset_want() has not been called yet. */
 int ruleset_pass(struct ruleset *ruleset, struct ruleset_report *ret, struct err *err);
 
-uint32_t ruleset_table_flags(const struct ruleset *ruleset);
+/* Commits all pending changes without waiting for a pass. Returns -EAGAIN before the first one. */
+int ruleset_commit(struct ruleset *ruleset, struct err *err);
+/* Brings the table netdev weft in line with the desired state and the host's links. Call this only
+ * after a commit, so that a client's packets are forwarded once its restrictions are in place. */
+int ruleset_wire(struct ruleset *ruleset, const struct rtnl_links *links, struct err *err);
+/* Returns true if another program has changed that table, or if it needs another lock. */
+bool ruleset_wiring_is_due(const struct ruleset *ruleset);
+
+struct ruleset_claims {
+	size_t n, cap;
+	struct port_range *items;
+};
+
+/* Appends what the kernel has in NFT_OPEN_PORTS and NFT_SPARED_PORTS. The caller frees the
+ * items. */
+int ruleset_read_claims(struct ruleset *ruleset, struct ruleset_claims *open,
+			struct ruleset_claims *spared, struct err *err);
+
+/* Reads how many flows the rules have reported, or held back by their rate limit. Returns false if
+ * the kernel does not have those rules. */
+bool ruleset_count_flows(struct ruleset *ruleset, uint64_t *ret);
+/* Has the flows that were reported lately reported again. */
+void ruleset_forget_flows(struct ruleset *ruleset);
 
 /* Flows on the fast path bypass the firewall, so they must be checked again when its rules change.
  * This struct says which flows need that check: either all of them, or those to or from one of the
@@ -487,7 +587,7 @@ void nflog_receive(struct netlink *nl,
 
 /*
  * Represents the table, without set elements, as a sorted list of items. ruleset_read_items()
- * builds such a list from the kernel, ruleset_items_want() builds one from rules.c, and
+ * builds such a list from the kernel, ruleset_items_want() builds one from the rows, and
  * ruleset_items_put() turns the difference into messages.
  *
  * Each rule's comment ends with a hash of its expressions, so comparing comments is enough. If one
@@ -514,7 +614,7 @@ struct ruleset_item {
 	/* Another program has written a rule in this chain. That rule could carry one of our
 	 * comments and so look like ours, which is why we rewrite all the chain's rules. */
 	bool touched;
-	char name[64];
+	char name[NFT_ITEM_NAME_SIZE];
 	/* The text by which items are compared: an object's definition, or a rule's comment. */
 	char shape[NFT_COMMENT_MAX + 1];
 };
@@ -536,6 +636,10 @@ void ruleset_items_add_chain(struct ruleset_items *items, const struct ruleset_c
 void ruleset_items_want(struct ruleset_items *items, const struct ruleset_settings *settings);
 void ruleset_items_copy(struct ruleset_items *to, const struct ruleset_items *from);
 void ruleset_items_done(struct ruleset_items *items);
+/* These return and take a bit mask of subjects. */
+unsigned ruleset_items_subjects(const struct ruleset_items *items);
+void ruleset_items_remove(struct ruleset_items *items, unsigned subjects);
+bool ruleset_items_equal(const struct ruleset_items *a, const struct ruleset_items *b);
 
 struct ruleset_item *ruleset_items_find(const struct ruleset_items *items,
 					enum ruleset_item_kind kind, const char *name);
@@ -561,8 +665,9 @@ void ruleset_items_put(struct netlink_batch *batch, const struct ruleset_items *
 
 /* ---- reading, creating and removing the table's objects over netlink */
 
-/* Reads table inet weft into an empty list, sorted. The caller frees it, even on failure. */
-int ruleset_read_items(struct netlink *nl, struct ruleset_items *items, struct err *err);
+/* Reads a table of Weft's into an empty list, sorted. The caller frees it, even on failure. */
+int ruleset_read_items(struct netlink *nl, uint8_t family, struct ruleset_items *items,
+		       struct err *err);
 
 /* Reads the counters of dropped and relayed packets (nft_counters). If the kernel lacks one, its
  * value in `counts` is left unchanged. Set `among_many` if the table also has network policy
@@ -576,12 +681,12 @@ int ruleset_read_policy_counters(struct netlink *nl, struct ruleset_policy_count
 				 size_t *ret_n, struct err *err);
 
 /* Appends the removal of an object. `object_type` is used only for NFT_ITEM_OBJECT. */
-void ruleset_put_removal(struct netlink_batch *batch, enum ruleset_item_kind kind, const char *name,
-			 uint32_t object_type);
+void ruleset_put_removal(struct netlink_batch *batch, uint8_t family, enum ruleset_item_kind kind,
+			 const char *name, uint32_t object_type);
 void ruleset_put_counter(struct netlink_batch *batch, const char *name, uint64_t packets,
 			 uint64_t bytes);
 void ruleset_put_set(struct netlink_batch *batch, const struct ruleset_set_kind *set);
-void ruleset_put_chain(struct netlink_batch *batch, const char *table,
+void ruleset_put_chain(struct netlink_batch *batch, uint8_t family, const char *table,
 		       const struct ruleset_chain_kind *chain);
 
 /* ---- set elements (elements.c) */

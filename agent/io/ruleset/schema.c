@@ -8,6 +8,7 @@
 #include "io/ruleset/ruleset.h"
 
 #include <inttypes.h>
+#include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
 #include <string.h>
 
@@ -30,10 +31,7 @@ void ruleset_settings_fill(struct ruleset_settings *settings, const struct forwa
 	settings->nic = forward->accepts_native ? forward->tunnel.dev_ifindex : 0;
 	settings->transports = forward->wg.wanted;
 	settings->wg_port = forward->wg.wanted ? forward->wg.port : 0;
-	settings->has_targets = forward->has_targets;
-	settings->is_gateway = forward->n_internet > 0;
-	for (size_t i = 0; i < forward->n_gateways; i++)
-		settings->is_gateway |= forward->gateways[i].state == GATEWAY_HERE;
+	settings->records_flows = forward->records_flows;
 }
 
 struct ip ruleset_ip6_of(const struct ruleset_settings *settings, uint32_t ip)
@@ -41,6 +39,21 @@ struct ip ruleset_ip6_of(const struct ruleset_settings *settings, uint32_t ip)
 	struct prefix range = { ip_to4(&settings->range.ip), settings->range.len };
 
 	return ip6_of(settings->prefix6, range, ip);
+}
+
+struct ip ruleset_ip_of(const struct ruleset_settings *settings, uint32_t ip, uint8_t len)
+{
+	return len == 4 ? ip_from4(ip) : ruleset_ip6_of(settings, ip);
+}
+
+struct ip_prefix ruleset_range_of(const struct ruleset_settings *settings, uint8_t len)
+{
+	return len == 4 ? settings->range : settings->range6;
+}
+
+uint8_t ruleset_family_of(const struct ruleset_settings *settings)
+{
+	return settings->links ? NFPROTO_NETDEV : NFPROTO_INET;
 }
 
 /* ---- names of policy objects, and keys of set elements */

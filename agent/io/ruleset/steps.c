@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "weft/containers.h"
+#include "weft/multicast.h"
 #include "weft/net.h"
 
 enum { BUSY_MS = 2000 };
@@ -18,36 +19,11 @@ enum { BUSY_MS = 2000 };
 enum { DNS_PER_SECOND = 1000, DNS_AT_ONCE = 1024 };
 enum { DNS_PACKET_MAX = 511 }; /* also a mask; a query with the longest name has under 400 bytes */
 
-bool ruleset_holds(const struct ruleset_settings *settings, unsigned when)
-{
-	const struct config *config = settings->config;
-	unsigned now = DUAL;
-
-	now |= settings->range6.len > 0 ? IPV6 : 0;
-	now |= settings->local_ip.len > 0 ? HAS_UNDERLAY : 0;
-	now |= settings->local_ip.len == 4 ? IPV4_UNDERLAY : 0;
-	now |= settings->local_ip.len == 16 ? IPV6_UNDERLAY : 0;
-	now |= settings->nic != 0 ? NATIVE_ROUTING : 0;
-	now |= settings->transports ? ENCRYPTION : 0;
-	now |= config->k8s ? KUBERNETES : PLAIN_MACHINE;
-	now |= settings->filtering ? POLICY : 0;
-	now |= settings->host_ports ? HOST_PORTS : 0;
-	now |= config->names ? NAMES : 0;
-	now |= settings->relaying ? RELAYING : 0;
-	now |= !settings->lacks[NFT_PART_NAT] ? NAT : 0;
-	now |= networks_have(&config->unmasqueraded, &settings->local_ip) ? NODES_SEE_PODS : 0;
-	now |= settings->is_gateway ? GATEWAY : 0;
-	now |= config->allow_overlap ? OVERLAP : 0;
-	now |= !settings->is_router ? NOT_A_ROUTER : 0;
-	now |= settings->is_tolerant && features_suit_ebpf(settings->lacks) ? FAST_PATH : 0;
-	return (now & when) == when;
-}
-
 struct builder {
 	struct nftnl_rule *rule;
 	const struct ruleset_settings *settings;
 	bool six;
-	struct ip_prefix each;
+	const struct instance *it;
 	bool incomplete; /* an operand is not known yet, so the rule must be left out */
 };
 
@@ -65,8 +41,10 @@ static void match_network(struct builder *b, uint32_t field, const struct step *
 		[RANGE] = b->six ? b->settings->range6 : b->settings->range,
 		[OVERLAY_IP] = ip_prefix_of_host(overlay_ip_of(b)),
 		[UNDERLAY_IP] = ip_prefix_of_host(b->settings->local_ip),
-		[EACH_UNMASQUERADED] = b->each,
-		[EACH_ALLOWED] = b->each,
+		[PUBLIC_IP] = ip_prefix_of_host(b->settings->access->front.public_ip),
+		[GROUPS] = { { { 224 }, 4 }, 4 },
+		[ITS] = b->it->prefix,
+		[ITS_GROUP] = ip_prefix_of_host(ip_from4(b->it->group)),
 		[PODS_DNS] =
 			ip_prefix_of_host(b->six ? overlay_ip_of(b) : ip_from4(WEFT_POD_GATEWAY)),
 		[HOSTS_DNS] = ip_prefix_of_host(ip_from4(WEFT_DNS_HOST)),
@@ -91,7 +69,14 @@ static const uint8_t block6[16] = { 255, 255, 255, 255, 255, 255, 255, 255 };
 static void match_set(struct builder *b, uint32_t field, const struct step *step)
 {
 	const struct ruleset_set_kind *set = &nft_sets[step->operand + b->six];
+	char name[NFT_ITEM_NAME_SIZE];
 
+	if (step->name) {
+		nft_load_ip(b->rule, field, b->six ? 16 : 4);
+		nft_look_up(b->rule, instance_name(name, step->name, b->it, b->six ? "6" : ""),
+			    step->op == NOT);
+		return;
+	}
 	nft_load_ip(b->rule, field, (uint8_t)set->key_len);
 	if (step->operand == NFT_ENCRYPTED_BLOCKS)
 		nft_mask(b->rule, NFT_REG_1, b->six ? block6 : block4, set->key_len);
@@ -153,6 +138,8 @@ static void match_device(struct builder *b, bool in, enum device device, uint32_
 		nft_match_link(b->rule, in ? NFT_META_IIFKIND : NFT_META_OIFKIND, op, "bridge");
 	else if (device == OPENED)
 		match_opened(b, name, op);
+	else if (device == ITS_DEVICE)
+		nft_match_link(b->rule, name, op, b->it->name);
 	else if (device == VETH)
 		nft_match_links(b->rule, name, op, "wf");
 	else if (names[device])
@@ -175,7 +162,7 @@ static void match_pod(struct builder *b, const struct step *step)
 	if (step->keyword == SENDER_OWNS_FLOW)
 		nftnl_expr_set_u8(nft_load_ct(b->rule, b->six ? NFT_CT_SRC_IP6 : NFT_CT_SRC_IP,
 					      NFT_REG_2),
-				  NFTNL_EXPR_CT_DIR, step->operand);
+				  NFTNL_EXPR_CT_DIR, (uint8_t)step->operand);
 	else
 		nft_load_address(b->rule, step->operand, b->six ? 16 : 4, NFT_REG_2);
 	nft_look_up(b->rule, nft_sets[b->six ? NFT_PODS6 : NFT_PODS].name, false);
@@ -224,6 +211,16 @@ static const char *load_source_and(struct builder *b, enum ruleset_set set, uint
 	return nft_sets[set].name;
 }
 
+static void match_nic(struct nftnl_rule *rule)
+{
+	nft_load_meta(rule, NFT_META_IIFTYPE, NFT_REG_1);
+	nft_compare(rule, IS, &(uint16_t){ ARPHRD_ETHER }, sizeof(uint16_t));
+	nft_load_payload(rule, NFT_PAYLOAD_LL_HEADER, ETHER_SADDR, sizeof(struct mac), NFT_REG_1);
+	nft_load_address(rule, IP_SADDR, 4, NFT_REG32_02);
+	nft_mask(rule, NFT_REG32_02, block4, 4);
+	nft_look_up(rule, nft_sets[NFT_NATIVE_SOURCES].name, false);
+}
+
 static void add_address_match(struct builder *b, const struct step *step)
 {
 	switch (step->keyword) {
@@ -240,13 +237,7 @@ static void add_address_match(struct builder *b, const struct step *step)
 		match_device(b, step->keyword == IIF, step->operand, step->op);
 		break;
 	case NIC_OWNS:
-		nft_load_meta(b->rule, NFT_META_IIFTYPE, NFT_REG_1);
-		nft_compare(b->rule, IS, &(uint16_t){ ARPHRD_ETHER }, sizeof(uint16_t));
-		nft_load_payload(b->rule, NFT_PAYLOAD_LL_HEADER, ETHER_SADDR, sizeof(struct mac),
-				 NFT_REG_1);
-		nft_load_address(b->rule, IP_SADDR, 4, NFT_REG32_02);
-		nft_mask(b->rule, NFT_REG32_02, block4, 4);
-		nft_look_up(b->rule, nft_sets[NFT_NATIVE_SOURCES].name, false);
+		match_nic(b->rule);
 		break;
 	case MEMBER_OWNS:
 	case INNER_FOREIGN:
@@ -282,6 +273,9 @@ static void add_address_match(struct builder *b, const struct step *step)
 	case TO_WILDCARD_SOCKET:
 		nft_match_wildcard_socket(b->rule);
 		break;
+	case TO_THIS_HOST:
+		nft_match_local_destination(b->rule);
+		break;
 	case REVERSE_PATH:
 	case NO_REVERSE_PATH:
 		nft_match_reverse_path(b->rule, step->keyword == REVERSE_PATH);
@@ -299,10 +293,13 @@ static void load_protocol_and_port(struct nftnl_rule *rule, uint32_t field, uint
 	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, field, 2, reg + 1);
 }
 
-static void match_weft_ports(struct nftnl_rule *rule, bool is_other_source)
+static void match_ports(struct nftnl_rule *rule, const struct step *step)
 {
+	bool is_other_source = step->keyword == FROM_OTHER_PORT;
+	enum ruleset_set set = step->keyword == DPORT_IN ? step->operand : NFT_WEFT_PORTS;
+
 	load_protocol_and_port(rule, is_other_source ? SPORT : DPORT, NFT_REG32_00);
-	nft_look_up(rule, nft_sets[NFT_WEFT_PORTS].name, is_other_source);
+	nft_look_up(rule, nft_sets[set].name, is_other_source);
 }
 
 /* Returns the number of one of Weft's ports. settings->wg_port is 0 on a node that does not
@@ -311,8 +308,15 @@ static void match_weft_ports(struct nftnl_rule *rule, bool is_other_source)
 static uint16_t port_of(struct builder *b, enum port which)
 {
 	const struct ruleset_settings *settings = b->settings;
-	uint16_t wg = settings->relaying ? settings->config->wg_port : settings->wg_port;
-	uint16_t port = which == WG ? wg : which == AGENT ? settings->peer_port : settings->port;
+	const uint16_t ports[] = {
+		[WG] = settings->relaying ? settings->config->wg_port : settings->wg_port,
+		[VXLAN] = settings->port,
+		[PROBES] = settings->port,
+		[AGENT] = settings->peer_port,
+		[KUBE_API] = settings->access->api_port,
+		[COPIES] = settings->access->multicast_port,
+	};
+	uint16_t port = ports[which];
 
 	if (port == 0)
 		b->incomplete = true;
@@ -346,7 +350,14 @@ static void match_tcp_flags(struct nftnl_rule *rule, const struct step *step)
 	if (step->keyword == TCP_SYN)
 		nft_match_tcp_flags(rule, TH_SYN | TH_RST, IS, TH_SYN);
 	else
-		nft_match_tcp_flags(rule, step->operand, IS, step->operand);
+		nft_match_tcp_flags(rule, (uint8_t)step->operand, IS, (uint8_t)step->operand);
+}
+
+static void match_long_packet(struct nftnl_rule *rule)
+{
+	nft_load_meta(rule, NFT_META_LEN, NFT_REG_1);
+	nft_mask(rule, NFT_REG_1, &(uint32_t){ ~(uint32_t)DNS_PACKET_MAX }, 4);
+	nft_compare(rule, NOT, &(uint32_t){ 0 }, 4);
 }
 
 static void add_protocol_match(struct builder *b, const struct step *step)
@@ -356,10 +367,11 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 
 	switch (step->keyword) {
 	case FAMILY:
-		nft_match_meta_u8(rule, NFT_META_NFPROTO, IS, step->operand);
+		nft_match_family(rule, step->operand == NFPROTO_IPV6 ||
+					       (step->operand == OF_RULE && b->six));
 		break;
 	case L4PROTO:
-		nft_match_meta_u8(rule, NFT_META_L4PROTO, step->op, step->operand);
+		nft_match_meta_u8(rule, NFT_META_L4PROTO, step->op, (uint8_t)step->operand);
 		break;
 	case ICMP:
 	case PING:
@@ -379,7 +391,7 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 		break;
 	case TO_PORT_53:
 	case TO_WEFT_DNS:
-		nft_match_dport(rule, step->operand,
+		nft_match_dport(rule, (uint8_t)step->operand,
 				step->keyword == TO_PORT_53 ? 53 : WEFT_DNS_PORT);
 		break;
 	case ASKS_TOO_OFTEN:
@@ -387,9 +399,7 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 		nft_exceed_by_key(rule, nft_sets[NFT_DNS_RATES].name, DNS_PER_SECOND, DNS_AT_ONCE);
 		break;
 	case LONGER_THAN_A_QUERY:
-		nft_load_meta(rule, NFT_META_LEN, NFT_REG_1);
-		nft_mask(rule, NFT_REG_1, &(uint32_t){ ~(uint32_t)DNS_PACKET_MAX }, 4);
-		nft_compare(rule, NOT, &(uint32_t){ 0 }, 4);
+		match_long_packet(rule);
 		break;
 	case BARE_PROBE:
 		nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, UDP_PAYLOAD, 1, NFT_REG_1);
@@ -400,7 +410,8 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 		break;
 	case TO_WEFT_PORT:
 	case FROM_OTHER_PORT:
-		match_weft_ports(rule, step->keyword == FROM_OTHER_PORT);
+	case DPORT_IN:
+		match_ports(rule, step);
 		break;
 	case TCP_SYN:
 	case TCP_WITH:
@@ -425,7 +436,7 @@ static void add_mark_match(struct nftnl_rule *rule, const struct step *step)
 	if (step->keyword == KUBE_MARK)
 		nft_match_marked(rule);
 	else
-		nft_match_mark(rule, MARK_AT_GATEWAY);
+		nft_match_mark(rule, step->operand);
 }
 
 static void add_conntrack_match(struct nftnl_rule *rule, const struct step *step)
@@ -441,7 +452,7 @@ static void add_conntrack_match(struct nftnl_rule *rule, const struct step *step
 				  true);
 		break;
 	case CT_DIRECTION:
-		nft_match_direction(rule, step->operand);
+		nft_match_direction(rule, (uint8_t)step->operand);
 		break;
 	case CT_UNKNOWN:
 		nft_match_ct_bits(rule, NFT_CT_STATE, none | NF_CT_STATE_BIT(IP_CT_NEW), true);
@@ -451,6 +462,12 @@ static void add_conntrack_match(struct nftnl_rule *rule, const struct step *step
 		break;
 	case CT_LABEL:
 		nft_match_ct_label(rule, step->operand);
+		break;
+	case ASKED_PORT_53:
+		nft_match_meta_u8(rule, NFT_META_L4PROTO, IS, (uint8_t)step->operand);
+		nftnl_expr_set_u8(nft_load_ct(rule, NFT_CT_PROTO_DST, NFT_REG_1), NFTNL_EXPR_CT_DIR,
+				  IP_CT_DIR_ORIGINAL);
+		nft_compare(rule, IS, &(uint16_t){ htons(53) }, sizeof(uint16_t));
 		break;
 	case CT_NONE:
 		nft_match_ct_bits(rule, NFT_CT_STATE, none, true);
@@ -505,7 +522,7 @@ static void reflect_probe(struct builder *b)
 	nft_rewrite(b->rule, SPORT, false);
 }
 
-static void add_fast_path_statement(struct nftnl_rule *rule, const struct step *step)
+static void add_mark_statement(struct nftnl_rule *rule, const struct step *step)
 {
 	switch (step->keyword) {
 	case MISLEAD:
@@ -514,19 +531,22 @@ static void add_fast_path_statement(struct nftnl_rule *rule, const struct step *
 	case ADD_LABEL:
 		nft_add_ct_label(rule, step->operand);
 		break;
+	case SET_MARK:
+		nft_set_mark(rule, step->operand);
+		break;
 	case KEEP_SLOW:
 		nft_match_mark(rule, step->operand);
 		nft_set_mark(rule, MARK_KEEP_SLOW);
 		break;
 	default:
-		assert(false && "not a statement for the fast path");
+		assert(false && "not a statement for marks");
 	}
 }
 
-static void add_statement(struct builder *b, const struct step *step)
+static void add_verdict(struct builder *b, const struct step *step)
 {
-	const struct ruleset_settings *settings = b->settings;
 	struct nftnl_rule *rule = b->rule;
+	char name[NFT_ITEM_NAME_SIZE];
 
 	switch (step->keyword) {
 	case ACCEPT:
@@ -536,13 +556,16 @@ static void add_statement(struct builder *b, const struct step *step)
 	case RETURN:
 		nft_verdict(rule, NFT_RETURN, NULL);
 		break;
+	case COUNT:
 	case COUNT_DROP:
 		nft_count(rule, nft_counters[step->operand]);
-		nft_verdict(rule, NF_DROP, NULL);
+		if (step->keyword == COUNT_DROP)
+			nft_verdict(rule, NF_DROP, NULL);
 		break;
 	case GOTO:
 	case JUMP:
-		nft_verdict(rule, step->keyword == GOTO ? NFT_GOTO : NFT_JUMP, step->chain);
+		nft_verdict(rule, step->keyword == GOTO ? NFT_GOTO : NFT_JUMP,
+			    instance_name(name, step->name, b->it, ""));
 		break;
 	case IIF_VMAP:
 	case OIF_VMAP:
@@ -550,6 +573,17 @@ static void add_statement(struct builder *b, const struct step *step)
 			      NFT_REG_1);
 		nft_map(rule, nft_sets[step->operand].name, NFT_REG_VERDICT);
 		break;
+	default:
+		assert(false && "not a verdict");
+	}
+}
+
+static void add_statement(struct builder *b, const struct step *step)
+{
+	const struct ruleset_settings *settings = b->settings;
+	struct nftnl_rule *rule = b->rule;
+
+	switch (step->keyword) {
 	case NOTRACK:
 		nft_add_expr(rule, "notrack");
 		break;
@@ -572,7 +606,7 @@ static void add_statement(struct builder *b, const struct step *step)
 		nft_translate_source(rule, overlay_ip_of(b));
 		break;
 	case SNAT_TO_VISITOR:
-		nft_translate_source(rule, ip_from4(WEFT_VISITOR));
+		nft_translate_source(rule, access_visitor(b->six ? 16 : 4));
 		break;
 	case KEEP_SOURCE:
 		nft_load_address(rule, IP_SADDR, b->six ? 16 : 4, NFT_REG_1);
@@ -616,9 +650,6 @@ static void add_relay_statement(struct builder *b, const struct step *step)
 	case REFLECT:
 		reflect_probe(b);
 		break;
-	case COUNT_RELAYED:
-		nft_count(rule, nft_counters[NFT_RELAYED]);
-		break;
 	case NOTE_BUSY:
 		nft_load_address(rule, IP_DADDR, b->six ? 16 : 4, NFT_REG_1);
 		nft_mask(rule, NFT_REG_1, b->six ? block6 : block4, b->six ? 16 : 4);
@@ -627,10 +658,10 @@ static void add_relay_statement(struct builder *b, const struct step *step)
 	case NOTE_ASKED:
 		note_asked(b);
 		break;
-	/* Probes arrive from varying source ports, which we reset so that conntrack sees a single
-	 * flow. They have no UDP checksum to update. */
-	case RESTORE_PROBE_PORT:
-		nft_load_constant(rule, &(uint16_t){ htons(port_of(b, PROBES)) }, 2);
+	/* Probes and multicast copies have varying source ports, which we reset so that conntrack
+	 * sees a single flow. They have no UDP checksum to update. */
+	case RESTORE_SPORT:
+		nft_load_constant(rule, &(uint16_t){ htons(port_of(b, step->operand)) }, 2);
 		nft_rewrite(rule, SPORT, false);
 		break;
 	case SET_SPORT:
@@ -656,75 +687,166 @@ static void add_relay_statement(struct builder *b, const struct step *step)
 	}
 }
 
-static void visit_row(const struct row *row, struct builder b, nft_rule_visit visit, void *arg)
-{
-	const struct ruleset_settings *settings = b.settings;
+/* ---- steps that take their values from the instance */
 
-	b.rule = nft_new_rule(NFPROTO_INET, NFT_TABLE, row->chain);
-	for (const struct step *step = row->steps; step < row->steps + STEPS_MAX; step++) {
-		if (step->keyword == END || !ruleset_holds(settings, step->when))
-			continue;
-		if (step->keyword < FAMILY)
-			add_address_match(&b, step);
-		else if (step->keyword < KUBE_MARK)
-			add_protocol_match(&b, step);
-		else if (step->keyword < CT_STATUS)
-			add_mark_match(b.rule, step);
-		else if (step->keyword < ACCEPT)
-			add_conntrack_match(b.rule, step);
-		else if (step->keyword < KEEP_SLOW)
-			add_statement(&b, step);
-		else if (step->keyword < COUNT_RELAYED)
-			add_fast_path_statement(b.rule, step);
-		else
-			add_relay_statement(&b, step);
+static void translate_to_instance(struct nftnl_rule *rule, const struct instance *it)
+{
+	if (it->ports.to != it->ports.first) {
+		nft_translate_destination(rule, it->prefix.ip, it->ports.to);
+		return;
 	}
+	nft_load_constant(rule, it->prefix.ip.b, it->prefix.ip.len);
+	(void)nft_nat(rule, NFT_NAT_DNAT, it->prefix.ip.len == 16);
+}
+
+/* Rewrites the MACs of a copy to work around a kernel problem. The nftables `dup` statement
+ * restores the Ethernet header without adding it to the packet's running checksum
+ * (CHECKSUM_COMPLETE), but the veth still subtracts it. The pod would drop the packet as corrupt.
+ * We therefore choose a source MAC that makes the header sum to zero. */
+static void set_neutral_macs(struct nftnl_rule *rule, uint32_t group)
+{
+	uint8_t macs[2 * ETH_ALEN] = { MULTICAST_MAC(group), WEFT_MAC_BEGIN };
+	uint16_t rest = multicast_checksum(macs, sizeof(macs), ETH_P_IP);
+
+	macs[10] = (uint8_t)(rest >> 8);
+	macs[11] = (uint8_t)rest;
+	nft_set_mac(rule, 0, macs);
+	nft_set_mac(rule, ETHER_SADDR, macs + ETH_ALEN);
+}
+
+static void add_instance_step(struct builder *b, const struct step *step)
+{
+	enum { IP_LENGTH = 2 };
+	const struct instance *it = b->it;
+	struct nftnl_rule *rule = b->rule;
+	char name[NFT_ITEM_NAME_SIZE];
+
+	switch (step->keyword) {
+	case ITS_PORTS:
+		nft_match_dports(rule, it->ports.protocol, it->ports.first, it->ports.last);
+		break;
+	case ITS_SHARE:
+		if (it->number > 1)
+			nft_match_one_in(rule, it->number);
+		break;
+	case FITS_ITS_MTU:
+		nft_match_family(rule, false);
+		nft_load_payload(rule, NFT_PAYLOAD_NETWORK_HEADER, IP_LENGTH, 2, NFT_REG_1);
+		nft_compare(rule, NFT_CMP_LTE, &(uint16_t){ htons((uint16_t)it->mtu) }, 2);
+		break;
+	case DNAT_TO_IT:
+		translate_to_instance(rule, it);
+		break;
+	case REJECT:
+		nft_reject(rule, it->ports.protocol);
+		break;
+	case FORWARD_TO_IT:
+		nft_forward(rule, it->to_ifindex, step->operand, it->prefix.ip.len);
+		break;
+	case COPY_TO_IT:
+		nft_copy(rule, it->to_ifindex);
+		break;
+	case COPY_TO_AGENT:
+		nft_limit(rule, step->operand, step->operand);
+		nft_log_to(rule, COPIER_LOG_GROUP, instance_name(name, "#", it, ""));
+		break;
+	case SET_MACS:
+		set_neutral_macs(rule, it->group);
+		break;
+	default:
+		assert(false && "not a step for an instance");
+	}
+}
+
+/* ---- steps for recording flows */
+
+/* Loads the client's address, the server's, the protocol and the server's port as a set's key. */
+static void load_flow(struct nftnl_rule *rule, bool is_answer, uint8_t len)
+{
+	uint32_t words = len / NFT_REG32_SIZE;
+
+	nft_load_ip(rule, is_answer ? IP_DADDR : IP_SADDR, len);
+	nft_load_address(rule, is_answer ? IP_SADDR : IP_DADDR, len, NFT_REG32_00 + words);
+	load_protocol_and_port(rule, is_answer ? SPORT : DPORT, NFT_REG32_00 + 2 * words);
+}
+
+static void add_flows_step(struct builder *b, const struct step *step)
+{
+	enum {
+		REMEMBER_MS = 20000,
+		REPORTS_PER_S = 50,
+		REPORTS_AT_ONCE = 500,
+		REPORTED_BYTES = 128
+	};
+	const char *set = nft_sets[step->operand + b->six].name;
+	bool is_answer = step->operand == NFT_ANSWERED_FLOWS;
+	uint8_t len = b->six ? 16 : 4;
+
+	switch (step->keyword) {
+	case FLOW_IN:
+		load_flow(b->rule, is_answer, len);
+		nft_look_up(b->rule, set, false);
+		break;
+	case LIMIT_BY_SADDR:
+	case LIMIT_BY_DADDR:
+		nft_load_address(b->rule, step->keyword == LIMIT_BY_SADDR ? IP_SADDR : IP_DADDR,
+				 len, NFT_REG_1);
+		nft_limit_by_key(b->rule, set, REPORTS_PER_S, REPORTS_AT_ONCE);
+		break;
+	case REPORT_FLOW:
+		nftnl_expr_set_u32(nft_log_to(b->rule, FLOWS_LOG_GROUP,
+					      is_answer ? FLOWS_ANSWER : "asked"),
+				   NFTNL_EXPR_LOG_SNAPLEN, REPORTED_BYTES);
+		load_flow(b->rule, is_answer, len);
+		nft_remember(b->rule, set, REMEMBER_MS);
+		break;
+	default:
+		assert(false && "not a step for flows");
+	}
+}
+
+/* ---- a whole row */
+
+static void add_step(struct builder *b, const struct step *step)
+{
+	if (step->keyword < FAMILY)
+		add_address_match(b, step);
+	else if (step->keyword < KUBE_MARK)
+		add_protocol_match(b, step);
+	else if (step->keyword < CT_STATUS)
+		add_mark_match(b->rule, step);
+	else if (step->keyword < ACCEPT)
+		add_conntrack_match(b->rule, step);
+	else if (step->keyword < NOTRACK)
+		add_verdict(b, step);
+	else if (step->keyword < KEEP_SLOW)
+		add_statement(b, step);
+	else if (step->keyword < NOTE_BUSY)
+		add_mark_statement(b->rule, step);
+	else if (step->keyword < ITS_PORTS)
+		add_relay_statement(b, step);
+	else if (step->keyword < FLOW_IN)
+		add_instance_step(b, step);
+	else
+		add_flows_step(b, step);
+}
+
+void steps_visit_rule(const struct row *row, const struct instance *it, uint8_t len,
+		      const struct ruleset_settings *settings, nft_rule_visit visit, void *arg)
+{
+	char chain[NFT_ITEM_NAME_SIZE];
+	struct builder b = {
+		.rule = nft_new_rule(ruleset_family_of(settings), NFT_TABLE,
+				     instance_name(chain, row->chain, it, "")),
+		.settings = settings,
+		.six = len == 16,
+		.it = it,
+	};
+
+	for (const struct step *step = row->steps; step < row->steps + STEPS_MAX; step++)
+		if (step->keyword != END && (!step->when || ruleset_holds(settings, step->when)))
+			add_step(&b, step);
 	if (!b.incomplete)
 		nft_offer_rule(b.rule, row->comment, settings->lacks, visit, arg);
 	nftnl_rule_free(b.rule);
-}
-
-/* Repeats the rule for each network. IPv6 networks are skipped if pods have no IPv6. */
-static void visit_each(const struct row *row, struct builder b, const struct networks *networks,
-		       nft_rule_visit visit, void *arg)
-{
-	for (size_t i = 0; i < networks->n; i++) {
-		b.each = networks->items[i];
-		b.six = b.each.ip.len == 16;
-		if (!b.six || ruleset_holds(b.settings, IPV6))
-			visit_row(row, b, visit, arg);
-	}
-}
-
-/* Returns the networks for which a row is repeated, or NULL. */
-static const struct networks *networks_of(const struct row *row, const struct config *config)
-{
-	const struct step *first = &row->steps[0];
-
-	if (first->keyword != SADDR && first->keyword != DADDR)
-		return NULL;
-	if (first->operand == EACH_UNMASQUERADED)
-		return &config->unmasqueraded;
-	return first->operand == EACH_ALLOWED ? &config->allowed : NULL;
-}
-
-void rules_each(const struct ruleset_settings *settings, nft_rule_visit visit, void *arg)
-{
-	for (const struct row *row = rules; row->chain; row++) {
-		const struct networks *networks = networks_of(row, settings->config);
-		struct builder b = { .settings = settings, .six = row->when & IPV6 };
-		const struct ruleset_chain_kind *chain = nft_chains;
-
-		while (strcmp(chain->name, row->chain) != 0)
-			chain++;
-		if (!ruleset_holds(settings, chain->when | row->when))
-			continue;
-		if (networks)
-			visit_each(row, b, networks, visit, arg);
-		else
-			visit_row(row, b, visit, arg);
-		b.six = true;
-		if ((row->when & DUAL) && ruleset_holds(settings, IPV6))
-			visit_row(row, b, visit, arg);
-	}
 }

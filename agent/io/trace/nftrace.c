@@ -191,7 +191,7 @@ static void put_chain(struct netlink_batch *batch, const struct chain *chain,
 					   .priority = chain->priority };
 	struct nftnl_rule *rule;
 
-	ruleset_put_chain(batch, NFT_CAPTURE_TABLE, &base);
+	ruleset_put_chain(batch, NFPROTO_INET, NFT_CAPTURE_TABLE, &base);
 	/* The postrouting and input chains normally get a rule that detects replies, which we
 	 * ignore because they do not show whether a new connection would pass. Omit the rule if we
 	 * were asked to trace replies. Also omit it when tracing Weft's path probes: both nodes

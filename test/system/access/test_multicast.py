@@ -200,7 +200,7 @@ def test_relayed_pair(cluster, rig):
 
 def test_off_and_reset_leave_nothing(cluster, world):
     world.n1.weftctl("route", "add", access.LAN, "via", "n1", "--network=shop")
-    wait_until(lambda: "weft-routes" in access.leftovers(world.n3), 30, "the route")
+    wait_until(lambda: "chain route_choose" in access.leftovers(world.n3), 30, "the route")
     world.n3.agent.stop()
     world.n3.run("weftd", "--reset=force")
     world.n1.weftctl("route", "remove", access.LAN)

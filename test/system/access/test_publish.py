@@ -78,7 +78,7 @@ def test_earlier_server_keeps_one_port_of_a_range(rig):
     """Without Weft's table, the node is as after a reboot."""
     with traffic.listen(rig.n1, False, "udp", 7100) as server:
         rig.n1.agent.stop()
-        rig.n1.nft("delete table inet weft-ports")
+        rig.n1.nft("delete table inet weft")
         rig.n1.agent.start()
         wait_visited(rig)
         with traffic.udp_socket(rig.outside, rig.n1.address) as client:

@@ -200,15 +200,15 @@ def test_trace_follows_the_route(rig):
 
 def test_pods_come_and_go_under_a_stream(rig):
     def users(node):
-        table = node.json("nft", "-j", "list", "table", "inet", "weft-routes")["nftables"]
-        return [item["set"]["elem"] for item in table if "elem" in item.get("set", {})]
+        sets = [item["set"] for item in node.weft_table() if "elem" in item.get("set", {})]
+        return [one["elem"] for one in sets if one["name"].startswith("route_")]
     with traffic.Stream(rig.web, rig.nas, rate=2000) as stream:
         for number in range(20):
             add_container(rig.n1, f"brief{number}", "shop").remove()
         stream.assert_no_loss()
     for node in (rig.n1, rig.n2):
         wait_until(lambda node=node: users(node) == [[rig.web.address]], 30, "old pods to go")
-        assert "nftables table" not in node.agent.log_text()
+        assert "table inet weft" not in node.agent.log_text()
 
 
 def test_restarts_lose_nothing(rig):

@@ -220,7 +220,7 @@ def test_follow(rig):
 def test_off_leaves_nothing(cluster, rig):
     rig.n1.weftctl("set", "flows", "off")
     for node in cluster.nodes:
-        wait_until(lambda node=node: "flows" not in node.run("nft", "list", "tables") and
+        wait_until(lambda node=node: "flows_" not in node.run("nft", "list", "ruleset") and
                    not (node.state_directory / "flows").exists(), 30, "the clean-up")
     assert "weftctl set flows on" in rig.n1.weftctl_refusal("flows")
 

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The record of what Weft does to a host's kernel, in five roles. It is in test/screens/system/host,
-where a change to that can be reviewed as a difference. The kernel is always the same, because Weft
-adapts its rules to what a kernel has."""
+"""The record of what Weft does to a host's kernel, in five roles. It is in
+test/screens/system/host, where a change to that can be reviewed as a difference. The kernel is
+always the same, because Weft adapts its rules to what a kernel has. Each role must also bear
+another program's mark bits, and a reload of the saved firewall."""
 
 import subprocess
 
@@ -62,6 +63,14 @@ def assert_recorded(role, node, cluster, *places):
             screens.compare(test_file, title, text)
 
 
+def assert_bears_neighbours(nodes, works):
+    with access.foreign_bits(nodes):
+        works()
+    for node in nodes:
+        access.reload_saved_firewall(node)
+    works()
+
+
 def test_plain_host_and_multicast():
     with Cluster(2, start=False) as cluster:
         note_sysctls(cluster.nodes)
@@ -70,11 +79,14 @@ def test_plain_host_and_multicast():
         web, db = add_container(n1, "web", "shop"), add_container(n2, "db", "shop")
         traffic.wait_open(Dial(web, db))
         assert_recorded("plain-host", n1, cluster, web, db)
+        assert_bears_neighbours(cluster.nodes, lambda: traffic.wait_open(Dial(web, db)))
         n1.weftctl("multicast", "on", "--network=shop")
         with access.join(web) as near, access.join(db) as far:
             access.wait_heard(web, far)
             access.wait_heard(db, near)
             assert_recorded("multicast", n1, cluster, web, db)
+        with access.join(db) as far:
+            assert_bears_neighbours(cluster.nodes, lambda: access.wait_heard(web, far))
 
 
 def test_kubernetes_node():
@@ -88,8 +100,12 @@ def test_kubernetes_node():
         net.apply(policies.policy("db", {"app": "db"}, ns="shop", ingress=[
             policies.rule([policies.pods(app="web")], [policies.port(5432)])]))
         policies.wait_enforcement(n1)
-        traffic.wait_open(Dial(web, db, "tcp/5432"), Dial(db, n2))
+
+        def works():
+            traffic.wait_open(Dial(web, db, "tcp/5432"), Dial(db, n2))
+        works()
         assert_recorded("kubernetes-node", n1, net, db, web)
+        assert_bears_neighbours(net.nodes, works)
 
 
 class Visited(front.Visited):
@@ -111,7 +127,11 @@ def test_home_and_public_node():
         laptop = net.sites[-1].add_device(net.underlay.add_netns("laptop"), 60)
         access.start_client(laptop, cloud.weftctl("client", "add", "laptop", "--network=shop",
                                                   "--exit"))
-        traffic.wait_open(Dial(net.visitor, mail, "tcp/25", cloud.address), Dial(laptop, mail),
-                          Dial(mail, net.router, "tcp/80", f"{lines.PUBLIC}.1"))
+
+        def works():
+            traffic.wait_open(Dial(net.visitor, mail, "tcp/25", cloud.address), Dial(laptop, mail),
+                              Dial(mail, net.router, "tcp/80", f"{lines.PUBLIC}.1"))
+        works()
         assert_recorded("home", home, net, mail, laptop)
         assert_recorded("public-node", cloud, net, mail, laptop)
+        assert_bears_neighbours(net.nodes, works)

@@ -136,5 +136,5 @@ def test_file_survives_a_reboot(net, rig):
 def test_removal_leaves_nothing(net, rig):
     for name in "laptop", "phone":
         rig.n1.weftctl("client", "remove", name)
-    assert "weft-clients" not in rig.n1.run("nft", "list", "tables")
+    assert not re.search("chain client_|netdev weft", rig.n1.run("nft", "list", "ruleset"))
     lines.wait_well(net.nodes)

@@ -270,7 +270,7 @@ def test_exit_reaches_no_port_that_its_gateway_kept(net):
     with (traffic.listen(n1, False, "udp", 7001) as server,
           traffic.udp_socket(net.visitor, net.public) as visitor):
         n1.agent.stop()
-        n1.nft("delete table inet weft-ports")
+        n1.nft("delete table inet weft")
         n1.agent.start()
         wait_visited(net, net.mail)
         traffic.send_datagrams(net.shop, net.public, [7001])

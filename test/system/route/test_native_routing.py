@@ -138,7 +138,7 @@ def test_no_stranger_gets_in(cluster, pods):
     with serving([node], 7787):
         assert b.json(*python("tcp"), "knock", f"{node.overlay_address()},6785,7787") == []
     node.weftctl("route", "remove", node.name)
-    wait_until(lambda: "weft-routes" not in node.run("nft", "list", "tables"), 30,
+    wait_until(lambda: "route_host_pods" not in node.run("nft", "list", "sets"), 30,
                "the host to close")
     node.agent.stop()
     rule = next(item["rule"] for item in node.weft_table()

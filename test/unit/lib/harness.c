@@ -198,6 +198,8 @@ void harness_step(struct harness *h, struct event event)
 		record_action(h, &actions->items[i]);
 		wired |= actions->items[i].type == ACTION_ATTACH;
 		has_report |= actions->items[i].type == ACTION_ANSWER && harness_message(h)->trace;
+		if (actions->items[i].type == ACTION_ACCESS)
+			h->access = actions->items[i].access;
 		if (actions->items[i].type == ACTION_FILTER) {
 			h->filter = *actions->items[i].filter;
 			h->wired_unfiltered |= wired;

@@ -55,11 +55,12 @@ struct harness {
 	size_t n_records[STORE_FILE_COUNT]; /* in each file now */
 	struct sent_message *sent;          /* owned; the first 256 */
 	struct dial_attempt dials[64];
-	enum store_file stores[64]; /* which file, in order */
-	struct forward forward;     /* the last one */
-	struct want_peers listed;   /* its peers */
-	struct forward pods;        /* only the wanted pods: their array is owned */
-	struct answer answer;       /* the last one; what it points to lives until the next step */
+	enum store_file stores[64];       /* which file, in order */
+	struct forward forward;           /* the last one */
+	const struct want_access *access; /* likewise */
+	struct want_peers listed;         /* its peers */
+	struct forward pods;              /* only the wanted pods: their array is owned */
+	struct answer answer; /* the last one; what it points to lives until the next step */
 	Weft__Local__KubeAnswer *k8s; /* the last that there was; owned */
 	struct attach_pod wire;       /* the last one */
 	uint64_t question;            /* the first in the last answer; 0: none */

@@ -13,11 +13,11 @@ TEST(the_port_is_the_last_that_was_reported)
 	cluster_init_ready(&cluster);
 	must_apply(&h->ledger, exit);
 	cluster_send_ledger(&cluster);
-	REQUIRE(core_access(h->core)->front.has_entries);
-	CHECK_UINT(core_access(h->core)->api_port, 0);
+	REQUIRE(h->access->front.has_entries);
+	CHECK_UINT(h->access->api_port, 0);
 	fake_kube_send(h, &(struct k8s_news){ .api_port = 16443 });
-	CHECK_UINT(core_access(h->core)->api_port, 16443);
+	CHECK_UINT(h->access->api_port, 16443);
 	fake_kube_send(h, &(struct k8s_news){ 0 }); /* a new weft-kube, which has yet to ask */
-	CHECK_UINT(core_access(h->core)->api_port, 16443);
+	CHECK_UINT(h->access->api_port, 16443);
 	harness_done(h);
 }

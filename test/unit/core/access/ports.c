@@ -55,8 +55,8 @@ static const struct want_publication *publication_after(int seconds)
 		harness_receive_ping(&harness, link_a);
 		harness_wait(&harness, 1000);
 	}
-	REQUIRE(core_access(harness.core)->front.n_publications == 1);
-	return core_access(harness.core)->front.publications;
+	REQUIRE(harness.access->front.n_publications == 1);
+	return harness.access->front.publications;
 }
 
 static bool is_only(struct address_list list, uint32_t address)

@@ -4,11 +4,17 @@
  * every match on the entry, so these tests look at each generated rule that matches on `ct` and
  * that drops, or leads to a chain that might. The rule must be listed here with its reason.
  */
-#include "io/access/private.h"
+#include <netinet/in.h> /* must precede the kernel's headers */
+
 #include "io/ruleset/private.h"
 
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_conntrack_common.h>
+
 #include "base/array.h"
+#include "base/text.h"
 #include "lib/check.h"
+#include "lib/full_ruleset.h"
 
 /* A packet without an entry is never translated, so it cannot do what these rules prevent. */
 static const char *const for_translated_packets[] = {
@@ -17,6 +23,8 @@ static const char *const for_translated_packets[] = {
 	"postrouting_filter: translated connections",
 	"check_nat: other nodes' Weft ports are closed to SNAT",
 	"check_nat: a Service does not lead to a tunnel",
+	"publish_sources: not from the internet",
+	"publish_sources: a target's host would not accept its own address",
 };
 
 /* A packet that fails these matches is treated as a new connection. */
@@ -27,8 +35,8 @@ static const char *const for_known_connections[] = {
 	"policy_exceptions: a pod's ICMP errors",
 };
 
-/* This rule of io/access stops errors about a visitor's packet, which needed an entry to get in. */
-static const char for_visitors[] = "discretion: a visitor hears only from the front node";
+/* This rule stops errors about a visitor's packet, which needed an entry to get in. */
+static const char for_visitors[] = "front_discretion: a visitor hears only from the front node";
 
 struct review {
 	unsigned n_drops, n_unlisted;
@@ -82,7 +90,7 @@ static bool is_listed(const char *rule)
 	for (size_t i = 0; i < ARRAY_SIZE(for_known_connections); i++)
 		if (is_named(rule, for_known_connections[i]))
 			return true;
-	return is_named(rule, for_visitors);
+	return is_named(rule, for_visitors) || begins_with(rule, "flows_"); /* those never drop */
 }
 
 static void review_rule(void *arg, const struct nft_rule *rule)
@@ -111,45 +119,16 @@ static void check_review(const struct review *review)
 
 /* ---- the table inet weft */
 
-/* Everything is switched on, so that no rule is left out. */
-static struct ruleset_settings full_settings(uint8_t underlay_len)
-{
-	static struct config config;
-	const struct ip_prefix range = { ip_from4(0x0a200000), 12 };
-	const struct ip local = { { 192, 0, 2, 1 }, underlay_len };
-
-	config = (struct config){ .names = true, .allow_overlap = true, .wg_port = 6786 };
-	config.unmasqueraded.n = config.allowed.n = 1;
-	config.unmasqueraded.items[0] = config.allowed.items[0] = ip_prefix_of_host(local);
-	return (struct ruleset_settings){
-		.port = 6785,
-		.wg_port = 6786,
-		.local_ip = local,
-		.underlay = 2,
-		.nic = 2,
-		.overlay_ip = 0x0a200001,
-		.range = range,
-		.range6 = { { { 0xfd, 1 }, 16 }, 48 },
-		.prefix6 = { { 0xfd, 1 } },
-		.services = { { ip_from4(0x0a600000), 12 }, { { { 0xfd, 2 }, 16 }, 108 } },
-		.config = &config,
-		.relaying = true,
-		.transports = true,
-		.filtering = true,
-		.host_ports = true,
-		.is_gateway = true,
-	};
-}
-
 static struct review review_fixed_rules(const char *wanted)
 {
 	struct review review = { .wanted = wanted };
 
-	for (uint8_t len = 4; len <= 16; len += 12) {
-		struct ruleset_settings settings = full_settings(len);
+	for (uint8_t len = 4; len <= 16; len += 12)
+		for (int is_node = 0; is_node <= 1; is_node++) {
+			struct ruleset_settings settings = full_settings(len, is_node);
 
-		rules_each(&settings, review_rule, &review);
-	}
+			rows_each(&settings, review_rule, &review);
+		}
 	return review;
 }
 
@@ -193,7 +172,7 @@ static bool find_set(const void *state, uint64_t id, struct filter_set *ret)
 
 TEST(drops_of_policies_and_boundaries_need_no_conntrack_entry)
 {
-	struct ruleset_settings settings = full_settings(4);
+	struct ruleset_settings settings = full_settings(4, false);
 	const struct filter filter = { &settings, .set = find_set, .chain = find_chain };
 
 	for (uint64_t boundary = BOUNDARY_PODS; boundary <= BOUNDARY_ALL; boundary++)
@@ -204,63 +183,4 @@ TEST(drops_of_policies_and_boundaries_need_no_conntrack_entry)
 						&settings, review_rule, &review));
 			check_review(&review);
 		}
-}
-
-/* ---- the tables of clients, routes and multicast */
-
-static void review_batch(const struct netlink_batch *batch, struct review *review)
-{
-	int left = (int)netlink_batch_bytes(batch);
-
-	for (const struct nlmsghdr *message = (const void *)batch->data;
-	     mnl_nlmsg_ok(message, left); message = mnl_nlmsg_next(message, &left)) {
-		char chain[NFT_NAME_MAXLEN], comment[NFT_COMMENT_MAX + 1];
-		struct nftnl_rule *body;
-
-		if (message->nlmsg_type != NFT_TYPE(NFT_MSG_NEWRULE))
-			continue;
-		body = nftnl_rule_alloc();
-		REQUIRE(nftnl_rule_nlmsg_parse(message, body) == 0);
-		nft_read_name(message, chain, sizeof(chain));
-		nft_read_comment(nft_attr(message, NFTA_RULE_USERDATA), comment, sizeof(comment));
-		review_rule(review, &(struct nft_rule){ chain, comment, body });
-		nftnl_rule_free(body);
-	}
-}
-
-TEST(drops_of_clients_routes_and_multicast_need_no_conntrack_entry)
-{
-	const struct ip_prefix lan = { ip_from4(0xc0a80100), 24 },
-			       far = { ip_from4(0xc0a80200), 24 };
-	const struct want_client client = { "wf0", 0x0a200002, .n_routes = 1, .routes = &lan,
-					    .has_exit = true };
-	const struct want_publication web = { 1, 1, { { IPPROTO_TCP, 80, 80, 80 } } };
-	const struct want_access_route routes[] = { { { lan, GATEWAY_HERE } },
-						    { { far, GATEWAY_ELSEWHERE, 0x0a200041 } } };
-	const struct want_access want = { .range = { 0x0a200000, 12 },
-					  .prefix6 = { { 0xfd, 1 } },
-					  .overlay_ip = 0x0a200001,
-					  .multicast_port = 6788,
-					  .api_port = 6443,
-					  .n_clients = 1,
-					  .clients = &client,
-					  .n_routes = ARRAY_SIZE(routes),
-					  .routes = routes,
-					  .front = { true, true, true, .inside = { 1, &lan },
-						     .n_publications = 1, .publications = &web } };
-	SCOPED_ARENA(arena);
-	struct netlink closed = NETLINK_CLOSED;
-	struct access_pass pass = { .want = &want, .arena = &arena };
-	struct access_table table = { NFPROTO_INET, "test" };
-	struct table_draft draft = { &pass, &table, nft_begin(&closed, NFT_ANY_GENERATION) };
-	struct review review = { 0 };
-
-	hub_add_rules(&draft);
-	hub_kube_add_rules(&draft);
-	nodes_add_rules(&draft, (struct address_list){ 0 });
-	gateway_add_rules(&draft, &(struct rtnl_addresses){ 0 });
-	copier_add_guards(&draft);
-	review_batch(&draft.batch, &review);
-	check_review(&review);
-	netlink_batch_done(&draft.batch);
 }

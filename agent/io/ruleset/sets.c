@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The fixed sets, counters and chains of Weft's nftables table. */
+/* The sets of Weft's nftables table that have a fixed name, and its counters. */
 #include "io/ruleset/rows.h"
-
-#include <linux/netfilter_ipv4.h>
 
 #define PORT_MAP(name, type, len, when)                                                       \
 	{                                                                                     \
@@ -14,6 +12,14 @@
 #define CHAIN_MAP(name)                                                                      \
 	{                                                                                    \
 		name, TYPE_IFNAME, 16, ORDER_HOST, NFT_EXTRA_REMOVED, POLICY, 0, NFT_SET_MAP \
+	}
+
+#define TYPE_FLOW(ip) \
+	((((ip) << TYPE_BITS | (ip)) << TYPE_BITS | TYPE_PROTO) << TYPE_BITS | TYPE_PORT)
+#define FILLED_BY_RULES(name, type, len, when)                              \
+	{                                                                   \
+		name, type, len, ORDER_NETWORK, NFT_EXTRA_REMOVED, when, 0, \
+			NFT_SET_EVAL | NFT_SET_TIMEOUT                      \
 	}
 
 /* The capacity of the set of members' underlay addresses. Each member may have two there while its
@@ -79,6 +85,30 @@ const struct ruleset_set_kind nft_sets[NFT_SETS] = {
 	[NFT_HOST_PORTS6] = PORT_MAP("host_ports6", TYPE_IP6ADDR, 16, HOST_PORTS | IPV6),
 	[NFT_PODS6] = { "pods6", TYPE_IFNAME << TYPE_BITS | TYPE_IP6ADDR, 32, ORDER_MIXED,
 			NFT_EXTRA_REMOVED, IPV6 },
+	[NFT_OPEN_PORTS] = { "front_open_ports",
+			     (TYPE_PROTO << TYPE_BITS | TYPE_PORT) << TYPE_BITS | TYPE_PORT, 12,
+			     ORDER_NETWORK, NFT_EXTRA_REMOVED, INTERNET_SIDE },
+	[NFT_SPARED_PORTS] = { "front_spared_ports", TYPE_PROTO << TYPE_BITS | TYPE_PORT, 8,
+			       ORDER_NETWORK, NFT_EXTRA_REMOVED, INTERNET_SIDE },
+	[NFT_ASKED_FLOWS] =
+		FILLED_BY_RULES("flows_asked_flows", TYPE_FLOW(TYPE_IPADDR), 16, ALWAYS),
+	[NFT_ASKED_FLOWS6] =
+		FILLED_BY_RULES("flows_asked_flows6", TYPE_FLOW(TYPE_IP6ADDR), 40, IPV6),
+	[NFT_ANSWERED_FLOWS] =
+		FILLED_BY_RULES("flows_answered_flows", TYPE_FLOW(TYPE_IPADDR), 16, ALWAYS),
+	[NFT_ANSWERED_FLOWS6] =
+		FILLED_BY_RULES("flows_answered_flows6", TYPE_FLOW(TYPE_IP6ADDR), 40, IPV6),
+	[NFT_ASKING_CLIENTS] = FILLED_BY_RULES("flows_asking_clients", TYPE_IPADDR, 4, ALWAYS),
+	[NFT_ASKING_CLIENTS6] = FILLED_BY_RULES("flows_asking_clients6", TYPE_IP6ADDR, 16, IPV6),
+	[NFT_ASKED_SERVERS] = FILLED_BY_RULES("flows_asked_servers", TYPE_IPADDR, 4, ALWAYS),
+	[NFT_ASKED_SERVERS6] = FILLED_BY_RULES("flows_asked_servers6", TYPE_IP6ADDR, 16, IPV6),
+	[NFT_ANSWERED_CLIENTS] = FILLED_BY_RULES("flows_answered_clients", TYPE_IPADDR, 4, ALWAYS),
+	[NFT_ANSWERED_CLIENTS6] =
+		FILLED_BY_RULES("flows_answered_clients6", TYPE_IP6ADDR, 16, IPV6),
+	[NFT_ANSWERING_SERVERS] =
+		FILLED_BY_RULES("flows_answering_servers", TYPE_IPADDR, 4, ALWAYS),
+	[NFT_ANSWERING_SERVERS6] =
+		FILLED_BY_RULES("flows_answering_servers6", TYPE_IP6ADDR, 16, IPV6),
 	[NFT_INGRESS_POLICY] = CHAIN_MAP("ingress_policy"),
 	[NFT_EGRESS_POLICY] = CHAIN_MAP("egress_policy"),
 	[NFT_INGRESS_REPLY_POLICY] = CHAIN_MAP("ingress_reply_policy"),
@@ -97,76 +127,5 @@ const char *const nft_counters[NFT_COUNTERS] = {
 	[DROP_HOST_CLOSED] = "drop_pod_to_host",
 	[DROP_DNS_FLOOD] = "drop_dns_flood",
 	[NFT_RELAYED] = "relayed",
-};
-
-/*
- * The table's chains. The priorities of the base chains are chosen so that they run:
- *   -450           before reassembly, to check the source of each fragment. Otherwise a forged
- *                  fragment could become part of another pod's packet, or be quoted in an ICMP
- *                  error to the address that it claims to come from
- *   raw (-300)     before conntrack and all DNAT rules: packets dropped or untracked up to here
- *                  create no conntrack entry, and still have their original addresses
- *   dstnat + 10    after kube-proxy: a Service on a node address takes precedence over a host port
- *   dstnat + 20    after those two
- *   filter (0)     after all DNAT rules
- *   filter + 1000  after all other firewalls (firewalld has filter + 10)
- *   srcnat - 10    before kube-proxy
- *   srcnat + 10    after kube-proxy and the SNAT rules of other programs: the first to
- *                  decide about a connection's source wins
- *   srcnat + 20    after all SNAT rules
- *
- * Every base chain that a packet passes costs time, and so does every rule up to its first failing
- * match. On Linux 6.12 a chain costs 220 instructions, matching a number 80, an address or the
- * conntrack status 160, a device name 210, a set lookup 300 to 600, and a reverse path lookup 630.
- * Each rule therefore starts with the match that most packets fail, and rare packets are handled in
- * separate chains.
- */
-const struct ruleset_chain_kind nft_chains[] = {
-	{ "from_pods", NULL, 0, 0, ALWAYS },
-	{ "outside_to_range", NULL, 0, 0, ALWAYS },
-	{ "overlay_to_host", NULL, 0, 0, PLAIN_MACHINE },
-	{ "check_nat", NULL, 0, 0, ALWAYS },
-	{ "check_vxlan_source", NULL, 0, 0, ALWAYS },
-	{ "check_foreign_source", NULL, 0, 0, ALWAYS },
-	{ "forward_new", NULL, 0, 0, ALWAYS },
-	{ "overlay_to_outside", NULL, 0, 0, ALWAYS },
-	{ "outside_to_pods", NULL, 0, 0, ALWAYS },
-	{ "from_local_programs", NULL, 0, 0, ALWAYS },
-	{ "to_other_nodes", NULL, 0, 0, ALWAYS },
-	{ "check_pod_icmp", NULL, 0, 0, ALWAYS },
-	{ "to_weft_dns", NULL, 0, 0, NAMES },
-	{ "input6", NULL, 0, 0, ALWAYS },
-	{ "relay_vxlan", NULL, 0, 0, RELAYING },
-	{ "policy_request", NULL, 0, 0, POLICY },
-	{ "policy_request_from_pod", NULL, 0, 0, POLICY },
-	{ "policy_reply", NULL, 0, 0, POLICY },
-	{ "policy_reply_from_pod", NULL, 0, 0, POLICY },
-	{ "policy_exceptions", NULL, 0, 0, POLICY },
-	{ "policy_forward", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER, POLICY },
-	{ "policy_input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER + 1, POLICY },
-	{ "prerouting", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_RAW_BEFORE_DEFRAG, ALWAYS },
-	{ "relay_wg", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_RAW, RELAYING },
-	{ "before_conntrack", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_CONNTRACK - 1, FAST_PATH },
-	{ "after_conntrack", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_CONNTRACK + 1, FAST_PATH },
-	{ "host_ports_prerouting", "nat", NF_INET_PRE_ROUTING, NF_IP_PRI_NAT_DST + 10,
-	  HOST_PORTS | NAT },
-	{ "host_ports_output", "nat", NF_INET_LOCAL_OUT, NF_IP_PRI_NAT_DST + 10, HOST_PORTS | NAT },
-	{ "dns_prerouting", "nat", NF_INET_PRE_ROUTING, NF_IP_PRI_NAT_DST - 10, NAMES | NAT },
-	{ "mirror_prerouting", "nat", NF_INET_PRE_ROUTING, NF_IP_PRI_NAT_DST - 10, NAT },
-	{ "node_prerouting", "nat", NF_INET_PRE_ROUTING, NF_IP_PRI_NAT_DST + 20,
-	  KUBERNETES | ENCRYPTION | NAT },
-	{ "dns_output", "nat", NF_INET_LOCAL_OUT, NF_IP_PRI_NAT_DST - 10, NAMES | NAT },
-	{ "antispoof", "filter", NF_INET_PRE_ROUTING, NF_IP_PRI_FILTER, ALWAYS },
-	{ "output", "filter", NF_INET_LOCAL_OUT, NF_IP_PRI_RAW, ALWAYS },
-	{ "input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER, ALWAYS },
-	{ "wg_input", "filter", NF_INET_LOCAL_IN, NF_IP_PRI_FILTER + 1000, ENCRYPTION },
-	{ "forward", "filter", NF_INET_FORWARD, NF_IP_PRI_FILTER + 1000, ALWAYS },
-	{ "native_snat", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10,
-	  NATIVE_ROUTING | NAT },
-	{ "record_asked_pods", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 20, POLICY | NAT },
-	{ "no_snat", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10, PLAIN_MACHINE | NAT },
-	{ "wg_snat", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC - 10, ENCRYPTION | NAT },
-	{ "postrouting", "nat", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 10, NAT },
-	{ "postrouting_filter", "filter", NF_INET_POST_ROUTING, NF_IP_PRI_NAT_SRC + 20, ALWAYS },
-	{ 0 },
+	[NFT_REPORTED] = "reported_flows",
 };

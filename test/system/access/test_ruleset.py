@@ -1,0 +1,154 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The rules of published ports, exits, routes, multicast and flows are kept like those of pods:
+they are repaired, locked, and left alone by a restart. n1 is the front node, and n2 the home."""
+
+import os
+import re
+import subprocess
+
+import pytest
+
+from wefttest import access, dual, step, traffic, wait_until
+from wefttest.front import wait_seen
+from wefttest.layout import OUTSIDE
+from wefttest.names import add_container
+from wefttest.traffic import Dial
+
+pytestmark = [pytest.mark.ci, pytest.mark.story, pytest.mark.cores(0.5)]
+
+FLUSHES = 20
+PORTS = range(20000, 60000)
+
+
+@pytest.fixture(scope="module")
+def rig():
+    with dual.DualCluster(2, default_via="eth0") as made:
+        made.n1, made.n2 = made.nodes
+        made.nas = access.add_lan(made, "office", [made.n1])
+        made.mail = add_container(made.n2, "mail", "shop")
+        made.near = add_container(made.n1, "near", "shop")
+        for command in ("publish 25,25/udp mail --network=shop via n1",
+                        "route add default --network=shop",
+                        f"route add {access.LAN} via n1 --network=shop",
+                        "route add n1 --network=shop", "multicast on --network=shop",
+                        "set flows on"):
+            made.n1.weftctl(*command.split())
+        wait_works(made)
+        yield made
+
+
+def wait_works(rig):
+    wait_seen(rig.outside, rig.n1.address, 25, rig.mail, OUTSIDE)
+    wait_seen(rig.mail, OUTSIDE, 445, rig.outside, rig.n1.address)
+    access.wait_source(rig.mail, rig.nas, access.lan_address(rig.n1))
+    traffic.wait_open(Dial(rig.mail, rig.n1, "tcp/22", rig.n1.overlay_address()))
+    with access.join(rig.near) as listener:
+        access.wait_heard(rig.mail, listener)
+
+
+def rules_of(node, family="inet", *options):
+    listed = node.run("nft", *options, "--stateless", "list", "table", family, "weft", check=False)
+    return re.findall(r"(?m)^\t\t.* comment .*", listed.stdout)
+
+
+def test_two_tables_hold_everything(rig):
+    for node in rig.nodes:
+        assert sorted(node.run("nft", "list", "tables").splitlines()) == [
+            "table inet weft", "table netdev weft"]
+
+
+def test_foreign_bits_in_the_mark_cut_nothing(rig):
+    with access.foreign_bits(rig.nodes):
+        wait_works(rig)
+
+
+def test_restart_rewrites_no_rule(rig):
+    """n1 cannot learn of its target while n2's agent is stopped. A rewritten rule would get a new
+    handle."""
+    before = [rules_of(node, "inet", "--handle") for node in rig.nodes]
+    rig.n2.agent.stop()
+    rig.n1.agent.restart()
+    wait_seen(rig.outside, rig.n1.address, 25, rig.mail, OUTSIDE)
+    rig.n2.agent.start()
+    wait_works(rig)
+    rig.n1.agent.wait_status(lambda status: "mail" in status["publications"][0]["targets"],
+                             "n1 to know its target again")
+    assert [rules_of(node, "inet", "--handle") for node in rig.nodes] == before
+
+
+class NewFlows(traffic.Hammer):
+    """Only a flow's first packet can be masqueraded, so each datagram goes to another port."""
+
+    def run(self):
+        while not self.over.wait(0.001):
+            self.sock.sendto(b"!", (OUTSIDE, PORTS[self.sent % len(PORTS)]))
+            self.sent += 1
+
+
+def flush_under_traffic(rig):
+    """Returns the source of each packet that has left by the home's own line."""
+    whole = sorted(rules_of(rig.n2))
+    tcpdump = rig.n2.popen("tcpdump", "-Z", "root", "--immediate-mode", "-lnni", "eth0",
+                           f"udp and dst host {OUTSIDE}", stdout=subprocess.PIPE,
+                           stderr=subprocess.STDOUT, bufsize=0)
+    while "listening" not in traffic.wait_line(tcpdump, traffic.WAIT_S, "tcpdump"):
+        pass
+    with NewFlows(rig.mail, OUTSIDE, 0) as flows:
+        for _ in range(FLUSHES):
+            rig.n2.nft("flush ruleset")
+            found = wait_until(lambda: rules_of(rig.n2), 30, "the table to return", poll_s=0.001)
+            assert sorted(found) == whole, "the table has returned in parts"
+            flows.wait_more(20)
+    with traffic.udp_socket(rig.n2, OUTSIDE) as last:
+        last.sendto(b"!", (OUTSIDE, 9))
+    sources = []
+    while ".9: " not in (line := traffic.wait_line(tcpdump, traffic.WAIT_S, "the last packet")):
+        sources += re.findall(r"IP ([\d.]+)\.\d+ > ", line)
+    traffic.stop(tcpdump)
+    return sources
+
+
+def test_exit_locks_the_table(rig):
+    if tuple(map(int, re.findall(r"\d+", os.uname().release)[:2])) < (6, 9):
+        pytest.skip("tables outlive their owner from Linux 6.9 on")
+    assert flush_under_traffic(rig) == []
+    wait_works(rig)
+
+
+def test_without_the_lock_nothing_is_masqueraded(rig):
+    for node in rig.nodes:
+        node.agent.restart(*node.agent.options_with("--lock-table=off"))
+        wait_until(lambda node=node: "\n\tflags" not in node.run("nft", "list", "ruleset"), 30,
+                   "the tables to be unlocked")
+    wait_works(rig)
+    sources = flush_under_traffic(rig)
+    step(f"about {len(sources) // FLUSHES} ms pass until the table is back")
+    assert set(sources) == {rig.mail.address}
+    wait_works(rig)
+
+
+@pytest.mark.parametrize("damage", [
+    "flush chain inet weft publish_ports",
+    "insert rule inet weft front_leave drop",
+    "flush set inet weft front_leavers",
+    "add element inet weft front_spared_ports { tcp . 25 }",
+    "flush table netdev weft",
+])
+def test_damage_is_repaired_and_logged(rig, damage):
+    before = rig.n1.agent.log_text().count("by another program")
+    rig.n1.nft(damage)
+    wait_until(lambda: rig.n1.agent.log_text().count("by another program") > before, 5,
+               "the repair")
+    wait_works(rig)
+
+
+def test_what_was_removed_meanwhile_goes_without_blame(rig):
+    rig.n2.agent.stop()
+    for command in ("publish remove 25,25/udp", "route remove default",
+                    f"route remove {access.LAN}", "route remove n1",
+                    "multicast off --network=shop", "set flows off"):
+        rig.n1.weftctl(*command.split())
+    before = rig.n2.agent.log_text().count("by another program")
+    rig.n2.agent.start()
+    access.wait_no_leftovers(rig.nodes)
+    assert rig.n2.agent.log_text().count("by another program") == before

@@ -61,6 +61,7 @@ nav:
   - weftctl: reference/weftctl.md
   - Settings: reference/settings.md
   - reference/cni.md
+  - reference/host.md
   - Faults: reference/faults.md
   - Metrics: reference/metrics.md
   - reference/limits.md

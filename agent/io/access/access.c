@@ -226,6 +226,7 @@ void access_io_follow(struct access_io *io)
 
 	if (!io->want)
 		return;
+	stale_flows_note_repairs(io->stale_flows, io->ruleset);
 	if (io->is_due || ruleset_wiring_is_due(io->ruleset))
 		run_pass(io);
 	else if (io->want->n_gateways > 0)

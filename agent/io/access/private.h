@@ -57,6 +57,7 @@ void stale_flows_free(struct stale_flows *flows);
 void stale_flows_follow(struct stale_flows *flows, const struct want_access *want,
 			const struct rtnl_addresses *own);
 void stale_flows_note_written(struct stale_flows *flows, const struct ruleset *ruleset);
+void stale_flows_note_repairs(struct stale_flows *flows, const struct ruleset *ruleset);
 
 /* ---- access.c */
 

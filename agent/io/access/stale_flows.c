@@ -25,7 +25,7 @@ struct verdicts {
 	struct verdicts *older; /* which the thread may still be using */
 	struct arena arena;
 	uint64_t digest;
-	bool knows_ports, knows_exits;
+	bool knows_ports, knows_exits, is_front;
 	size_t n_open, n_own;
 	struct open_range *open;
 	struct port_list spared;
@@ -37,6 +37,7 @@ struct verdicts {
 
 struct stale_flows {
 	_Atomic(struct verdicts *) current;
+	uint32_t restorations;
 	bool is_unwritten, is_due, is_running;
 };
 
@@ -83,17 +84,19 @@ static bool is_inside(const struct verdicts *v, const struct ip *ip)
 	return false;
 }
 
+/* A flow to the internet is masqueraded on the node from which it leaves, and on no other. */
 static bool is_stale_exit(const struct verdicts *v, const struct conntrack_entry *entry)
 {
 	const struct ip *source = &entry->client.ip;
+	bool is_masqueraded = !ip_eq(&entry->server.to_ip, source);
+	bool never_ends = entry->client.protocol == PROTOCOL_UDP &&
+			  !is_inside(v, &entry->server.ip);
 
-	if (!ip_prefix_has(source->len == 4 ? v->range : v->range6, source) ||
-	    !address_list_has(v->senders, ip_last4(source)))
+	if (!ip_prefix_has(source->len == 4 ? v->range : v->range6, source))
 		return entry->is_exit;
-	if (ip_eq(&entry->server.to_ip, source))
-		return false;
-	return entry->is_exit ||
-	       (entry->client.protocol == PROTOCOL_UDP && !is_inside(v, &entry->server.ip));
+	if (address_list_has(v->senders, ip_last4(source)))
+		return is_masqueraded && (entry->is_exit || never_ends);
+	return entry->is_exit || (v->is_front && !is_masqueraded && never_ends);
 }
 
 bool stale_flows_include(void *flows, const struct conntrack_entry *entry)
@@ -134,6 +137,7 @@ static struct verdicts *new_verdicts(const struct want_access *want,
 	arena_init(&v->arena, ARENA_UNLIMITED);
 	siphash_init(&hash, (const uint8_t[16]){ 0 });
 	v->knows_ports = !front->is_undecided && (want->is_complete || front->n_open == 0);
+	v->is_front = front->is_listed;
 	v->knows_exits = want->is_complete || !front->has_entries;
 	siphash_u64(&hash, (uint64_t)v->knows_ports << 1 | v->knows_exits);
 	v->open = arena_array(&v->arena, front->n_open, sizeof(*v->open));
@@ -208,6 +212,14 @@ void stale_flows_note_written(struct stale_flows *flows, const struct ruleset *r
 {
 	flows->is_due |= flows->is_unwritten && ruleset_has_had(ruleset, SUBJECT_FRONT);
 	flows->is_unwritten = false;
+}
+
+/* The flows that began while the rules were missing have missed their translation. */
+void stale_flows_note_repairs(struct stale_flows *flows, const struct ruleset *ruleset)
+{
+	flows->is_due |= flows->restorations != ruleset_restorations(ruleset) &&
+			 ruleset_has_had(ruleset, SUBJECT_FRONT);
+	flows->restorations = ruleset_restorations(ruleset);
 }
 
 bool stale_flows_are_due(const struct stale_flows *flows)

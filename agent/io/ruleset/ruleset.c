@@ -112,9 +112,10 @@ struct ruleset {
 	/* Counts our commits that may have changed the fixed rules and sets. After such a
 	 * commit, the flows that rules had recorded in set `asked_pods` may be lost. */
 	uint32_t rewrites;
-	uint32_t found;    /* changes by other programs that the last read found */
-	uint32_t repairs;  /* changes by other programs since the last successful pass */
-	struct hint lacks; /* the missing modules, as last logged */
+	uint32_t restorations; /* counts the commits that have undone another program's change */
+	uint32_t found;        /* changes by other programs that the last read found */
+	uint32_t repairs;      /* changes by other programs since the last successful pass */
+	struct hint lacks;     /* the missing modules, as last logged */
 };
 
 struct ruleset *ruleset_new(struct log *log, struct netlink *nl, struct netlink *monitor)
@@ -221,6 +222,11 @@ const struct ruleset_settings *ruleset_settings(const struct ruleset *ruleset)
 bool ruleset_has_had(const struct ruleset *ruleset, enum ruleset_subject subject)
 {
 	return ruleset->had & 1u << subject;
+}
+
+uint32_t ruleset_restorations(const struct ruleset *ruleset)
+{
+	return ruleset->restorations;
 }
 
 static bool has_lists(const struct ruleset_settings *settings, struct prefix_list lans,
@@ -865,6 +871,7 @@ static int write_table(struct ruleset *ruleset, bool recreate, struct ruleset_re
 	/* If we have just repaired the table, its damaged rules may have let forbidden flows onto
 	 * the fast path. All flows must then be checked again, as after a stricter policy. */
 	note_doubts(ruleset, ruleset->filter.narrowed || (ruleset->stale && report->sent > 0));
+	ruleset->restorations += ruleset->found > 0 && ruleset->stale;
 	ruleset->differs = ruleset->stale = ruleset->filter.narrowed = false;
 	return 0;
 }

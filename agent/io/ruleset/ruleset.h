@@ -465,6 +465,9 @@ const struct ruleset_settings *ruleset_settings(const struct ruleset *ruleset);
 /* Returns true if the kernel has had objects of this subject since the agent started. */
 bool ruleset_has_had(const struct ruleset *ruleset, enum ruleset_subject subject);
 
+/* Counts how often we have undone another program's change to table inet weft. */
+uint32_t ruleset_restorations(const struct ruleset *ruleset);
+
 /* Tells the ruleset that the compiled network policy, `filter`, has changed. The next pass writes
  * the listed changes to the kernel. We also keep the callbacks in `filter`, through which later
  * passes read the policy's chains and sets. */

@@ -9,6 +9,7 @@ import subprocess
 import pytest
 
 from wefttest import access, dual, step, traffic, wait_until
+from wefttest.agent import stopped
 from wefttest.front import wait_seen
 from wefttest.layout import OUTSIDE
 from wefttest.names import add_container
@@ -125,6 +126,25 @@ def test_without_the_lock_nothing_is_masqueraded(rig):
     step(f"about {len(sources) // FLUSHES} ms pass until the table is back")
     assert set(sources) == {rig.mail.address}
     wait_works(rig)
+
+
+def test_udp_flows_that_begin_during_a_reload_recover(rig):
+    """The host's own firewall keeps conntrack and NAT at work while Weft's table is gone."""
+    with (traffic.listen(rig.mail, False, "udp", 25) as target,
+          traffic.listen(rig.outside, False, "udp", 446) as server,
+          traffic.udp_socket(rig.outside, rig.n1.address) as visitor,
+          traffic.udp_socket(rig.mail, OUTSIDE) as client):
+        with stopped(rig.n1.agent):
+            rig.n1.nft("""flush ruleset
+                table ip host { chain c { type nat hook postrouting priority srcnat
+                                          oifname "none" masquerade; }; }""")
+            with traffic.listen(rig.n1, False, "udp", 25) as host:
+                traffic.wait_datagram(visitor, (rig.n1.address, 25), host)
+            assert traffic.wait_datagram(client, (OUTSIDE, 446), server)[0] == rig.mail.address
+        traffic.wait_datagram(visitor, (rig.n1.address, 25), target)
+        wait_until(lambda: traffic.wait_datagram(client, (OUTSIDE, 446), server)[0] ==
+                   rig.n1.address, 10, "the flow to be masqueraded")
+    rig.n1.nft("delete table ip host")
 
 
 @pytest.mark.parametrize("damage", [

@@ -27,7 +27,6 @@ enum {
 	BEFORE_DEFRAG = NF_IP_PRI_RAW_BEFORE_DEFRAG, /* -450 */
 	RAW = NF_IP_PRI_RAW,                         /* -300 */
 	CONNTRACK = NF_IP_PRI_CONNTRACK,             /* -200 */
-	MANGLE = NF_IP_PRI_MANGLE,                   /* -150 */
 	DSTNAT = NF_IP_PRI_NAT_DST, /* -100, where kube-proxy and Docker translate */
 	FILTER = NF_IP_PRI_FILTER,  /* 0; firewalld has 10 */
 	SRCNAT = NF_IP_PRI_NAT_SRC, /* 100, where they masquerade */
@@ -47,9 +46,10 @@ const struct chain_row base_chains[] = {
 	ON(PRE_ROUTING, "filter", "relay_wg", RAW, RELAYING),
 	ON(PRE_ROUTING, "filter", "before_conntrack", CONNTRACK - 1, FAST_PATH),
 	ON(PRE_ROUTING, "filter", "after_conntrack", CONNTRACK + 1, FAST_PATH),
-	/* These two see the destination before DNAT, and the second needs the first one's mark. */
-	ON(PRE_ROUTING, "filter", "front_let_out", MANGLE - 1, INTERNET_SIDE),
-	ON(PRE_ROUTING, "filter", "client_prerouting", MANGLE, PLAIN_MACHINE),
+	/* These two see the destination before DNAT, and the second needs the first one's mark. At
+	 * mangle (-150) many hosts replace the whole mark with conntrack's. */
+	ON(PRE_ROUTING, "filter", "front_let_out", DSTNAT - 21, INTERNET_SIDE),
+	ON(PRE_ROUTING, "filter", "client_prerouting", DSTNAT - 20, PLAIN_MACHINE),
 	ON(PRE_ROUTING, "nat", "dns_prerouting", DSTNAT - 10, NAMES | NAT),
 	ON(PRE_ROUTING, "nat", "mirror_prerouting", DSTNAT - 10, NAT),
 	ON(PRE_ROUTING, "nat", "client_dns", DSTNAT - 10, PLAIN_MACHINE),

@@ -63,6 +63,16 @@ def test_foreign_bits_in_the_mark_cut_nothing(rig):
         wait_works(rig)
 
 
+def test_restoring_conntracks_mark_cuts_nothing(rig):
+    """As wg-quick does, and many hosts with two uplinks."""
+    for node in rig.nodes:
+        node.nft("""table inet uplinks { chain c { type filter hook prerouting priority mangle
+                                                   meta mark set ct mark; }; }""")
+    wait_works(rig)
+    for node in rig.nodes:
+        node.nft("delete table inet uplinks")
+
+
 def test_restart_rewrites_no_rule(rig):
     """n1 cannot learn of its target while n2's agent is stopped. A rewritten rule would get a new
     handle."""

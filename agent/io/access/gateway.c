@@ -177,12 +177,16 @@ static bool has_family(const struct route_list *list, uint8_t len)
 /* The priorities that the kernel's ip rules of one family have. */
 struct priorities {
 	uint32_t ours;  /* for marked packets, or 0 if there is no such rule */
+	uint8_t family; /* a kernel without IPv6 answers with the rules of other families */
 	uint32_t ahead; /* the one that ours needs in order to precede a full tunnel's */
+	bool has_fallback;
 };
 
-static void clear_priorities(void *found)
+static void clear_priorities(void *arg)
 {
-	*(struct priorities *)found = (struct priorities){ .ahead = PRIORITY_OF_MARK };
+	struct priorities *found = arg;
+
+	*found = (struct priorities){ .family = found->family, .ahead = PRIORITY_OF_MARK };
 }
 
 /* wg-quick takes all packets by a rule "not fwmark N", and puts one more rule in front of that. We
@@ -196,7 +200,8 @@ static void decode_priority(void *arg, const struct nlmsghdr *message)
 
 	attr_table(message, sizeof(*header), at, FRA_PROTOCOL + 1);
 	priority = attr_u32(at[FRA_PRIORITY], 0);
-	if (!at[FRA_FWMARK])
+	found->has_fallback |= priority == PRIORITY_OF_REST;
+	if (!at[FRA_FWMARK] || header->family != found->family)
 		return;
 	if (attr_u32(at[FRA_TABLE], 0) == ROUTING_TABLE)
 		found->ours = priority;
@@ -204,18 +209,18 @@ static void decode_priority(void *arg, const struct nlmsghdr *message)
 		found->ahead = priority - 2;
 }
 
-static struct priorities read_priorities(struct access_pass *pass, uint8_t len)
+static struct priorities read_priorities(struct access_pass *pass, uint8_t len, bool is_wanted)
 {
 	uint32_t buffer[16] = { 0 };
 	struct nlmsghdr *request =
 		netlink_request(buffer, RTM_GETRULE, sizeof(struct fib_rule_hdr));
 	struct fib_rule_hdr *header = mnl_nlmsg_get_payload(request);
-	struct priorities found;
+	struct priorities found = { .family = len == 4 ? AF_INET : AF_INET6 };
 
 	clear_priorities(&found);
-	header->family = len == 4 ? AF_INET : AF_INET6;
+	header->family = found.family;
 	(void)netlink_dump(pass->io->route, request, decode_priority, clear_priorities, &found,
-			   access_error(pass));
+			   is_wanted ? access_error(pass) : &(struct err){ 0 });
 	return found;
 }
 
@@ -251,7 +256,7 @@ static void put_ip_rules(struct netlink_batch *batch, const struct want_access *
 		put_mark_rules(batch, RTM_NEWRULE, len, found.ahead);
 	if (found.ours != 0 && (!is_wanted || found.ours != found.ahead))
 		put_mark_rules(batch, RTM_DELRULE, len, found.ours);
-	if (len != 4)
+	if (len != 4 || (!is_wanted && !found.has_fallback))
 		return;
 	rtnl_put_rule(batch, is_wanted ? RTM_NEWRULE : RTM_DELRULE,
 		      is_wanted ? access_range(want, len) : any, ROUTING_TABLE, PRIORITY_OF_REST);
@@ -272,10 +277,12 @@ void gateway_follow_paths(struct access_pass *pass)
 			rtnl_put_route(&batch, RTM_NEWROUTE, NLM_F_CREATE | NLM_F_REPLACE, new,
 				       netlink_name_text, "the route to a gateway");
 	}
-	for (uint8_t len = 4; len <= 16; len += 12)
-		if (has_family(&wanted, len) || has_family(&have, len))
-			put_ip_rules(&batch, pass->want, len, read_priorities(pass, len),
-				     has_family(&wanted, len));
+	for (uint8_t len = 4; len <= 16; len += 12) {
+		bool is_wanted = has_family(&wanted, len);
+
+		put_ip_rules(&batch, pass->want, len, read_priorities(pass, len, is_wanted),
+			     is_wanted);
+	}
 	for (size_t i = 0; i < have.n; i++)
 		if (!find_route(&wanted, have.items[i].dst, have.items[i].metric))
 			rtnl_put_route(&batch, RTM_DELROUTE, 0, &have.items[i], netlink_name_text,

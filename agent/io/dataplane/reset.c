@@ -387,7 +387,6 @@ void dataplane_reset(struct log *log, struct dataplane_reset *ret)
 	    netlink_open(&reset.filter, NETLINK_NETFILTER, &err) < 0) {
 		log_failure(&reset, "the kernel", &err);
 	} else {
-		/* This goes first, because it finds its ip rules by their routes. */
 		if (access_io_reset(&reset.route, &err) < 0)
 			log_failure(&reset, "clients, routes and multicast", &err);
 		remove_links_and_routes(&reset, &removed);

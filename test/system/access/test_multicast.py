@@ -202,6 +202,7 @@ def test_off_and_reset_leave_nothing(cluster, world):
     world.n1.weftctl("route", "add", access.LAN, "via", "n1", "--network=shop")
     wait_until(lambda: "chain route_choose" in access.leftovers(world.n3), 30, "the route")
     world.n3.agent.stop()
+    world.n3.ip("route flush table 6785")  # the ip rules must go without them too
     world.n3.run("weftd", "--reset=force")
     world.n1.weftctl("route", "remove", access.LAN)
     world.n1.weftctl("multicast", "off", "--network=shop,blog")

@@ -4,7 +4,6 @@ they are repaired, locked, and left alone by a restart. n1 is the front node, an
 
 import os
 import re
-import subprocess
 
 import pytest
 
@@ -97,32 +96,34 @@ class NewFlows(traffic.Hammer):
 
 
 def flush_under_traffic(rig):
-    """Returns the source of each packet that has left by the home's own line."""
+    """Returns how many packets have left by the home's own line: with the home's address, and with
+    the container's."""
+    def count(name):
+        listed = rig.outside.run("nft", "list", "counter", "ip", "witness", name)
+        return int(re.search(r"packets (\d+)", listed)[1])
     whole = sorted(rules_of(rig.n2))
-    tcpdump = rig.n2.popen("tcpdump", "-Z", "root", "--immediate-mode", "-lnni", "eth0",
-                           f"udp and dst host {OUTSIDE}", stdout=subprocess.PIPE,
-                           stderr=subprocess.STDOUT, bufsize=0)
-    while "listening" not in traffic.wait_line(tcpdump, traffic.WAIT_S, "tcpdump"):
-        pass
-    with NewFlows(rig.mail, OUTSIDE, 0) as flows:
+    rig.outside.nft(f"""table ip witness {{
+        counter by_exit {{}}; counter masqueraded {{}}; counter bare {{}}
+        chain c {{ type filter hook prerouting priority raw; meta l4proto != udp accept
+                   ip saddr {rig.n1.address} counter name by_exit drop
+                   ip saddr {rig.mail.address} counter name bare drop
+                   ip saddr {rig.n2.address} counter name masqueraded drop; }}; }}""")
+    with NewFlows(rig.mail, OUTSIDE, 0):
         for _ in range(FLUSHES):
             rig.n2.nft("flush ruleset")
             found = wait_until(lambda: rules_of(rig.n2), 30, "the table to return", poll_s=0.001)
             assert sorted(found) == whole, "the table has returned in parts"
-            flows.wait_more(20)
-    with traffic.udp_socket(rig.n2, OUTSIDE) as last:
-        last.sendto(b"!", (OUTSIDE, 9))
-    sources = []
-    while ".9: " not in (line := traffic.wait_line(tcpdump, traffic.WAIT_S, "the last packet")):
-        sources += re.findall(r"IP ([\d.]+)\.\d+ > ", line)
-    traffic.stop(tcpdump)
-    return sources
+            goal = count("by_exit") + 20
+            wait_until(lambda goal=goal: count("by_exit") >= goal, 30, "the exit", poll_s=0.01)
+    counts = count("masqueraded"), count("bare")
+    rig.outside.nft("delete table ip witness")
+    return counts
 
 
 def test_exit_locks_the_table(rig):
     if tuple(map(int, re.findall(r"\d+", os.uname().release)[:2])) < (6, 9):
         pytest.skip("tables outlive their owner from Linux 6.9 on")
-    assert flush_under_traffic(rig) == []
+    assert flush_under_traffic(rig) == (0, 0)
     wait_works(rig)
 
 
@@ -132,9 +133,9 @@ def test_without_the_lock_nothing_is_masqueraded(rig):
         wait_until(lambda node=node: "\n\tflags" not in node.run("nft", "list", "ruleset"), 30,
                    "the tables to be unlocked")
     wait_works(rig)
-    sources = flush_under_traffic(rig)
-    step(f"about {len(sources) // FLUSHES} ms pass until the table is back")
-    assert set(sources) == {rig.mail.address}
+    masqueraded, bare = flush_under_traffic(rig)
+    step(f"about {bare // FLUSHES} ms pass until the table is back")
+    assert masqueraded == 0 < bare
     wait_works(rig)
 
 

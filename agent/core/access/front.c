@@ -181,6 +181,7 @@ void front_want(struct access_ctx *ctx)
 	want->is_used = entry || has_client_with_exit(ctx);
 	if (!want->is_used)
 		return;
+	want->has_exit = exit != NULL;
 	want->is_listed = entry && access_has_node(entry, &ctx->settings->uid);
 	want->node = ctx->front.chosen;
 	assert(want->node.state != GATEWAY_HERE || want->is_listed);

@@ -228,6 +228,7 @@ struct want_front {
 	bool has_entries;            /* the ledger has an exit or published ports */
 	bool is_used;                /* it has, or a client of this node has an exit */
 	bool is_listed;              /* this is the front node, or a standby */
+	bool has_exit;               /* the ledger has an exit */
 	uint64_t version;            /* of the configuration that `open` follows */
 	struct want_gateway node;    /* the front node that we use; it has no prefix */
 	struct prefix_list inside;   /* all that is not the internet */

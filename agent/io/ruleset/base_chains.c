@@ -99,6 +99,7 @@ const struct chain_row base_chains[] = {
 	ON(POST_ROUTING, "nat", "wg_snat", SRCNAT - 10, ENCRYPTION | NAT),
 	ON(POST_ROUTING, "nat", "postrouting", SRCNAT + 10, NAT),
 	ON(POST_ROUTING, "filter", "postrouting_filter", SRCNAT + 20, ALWAYS),
+	ON(POST_ROUTING, "filter", "front_check_source", SRCNAT + 21, HAS_EXIT),
 	{ { 0 } },
 };
 /* clang-format on */

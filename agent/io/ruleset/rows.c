@@ -36,6 +36,7 @@ unsigned rows_conditions(const struct ruleset_settings *settings)
 	now |= access->is_host_open ? HOST_OPEN : 0;
 	now |= access->front.has_entries ? POD_SIDE : 0;
 	now |= access->front.is_listed || access->n_clients > 0 ? INTERNET_SIDE : 0;
+	now |= access->front.has_exit ? HAS_EXIT : 0;
 	return now;
 }
 

@@ -48,6 +48,7 @@ enum {
 	HOST_OPEN = IPV6 << 19,     /* a route leads to this host itself */
 	POD_SIDE = IPV6 << 20,      /* the ledger has an exit or published ports */
 	INTERNET_SIDE = IPV6 << 21, /* exits may lead to the internet through this node */
+	HAS_EXIT = IPV6 << 22,
 };
 
 /* Returns all conditions that hold. */
@@ -166,6 +167,7 @@ enum keyword {
 	CT_NONE,           /* the packet is invalid or untracked */
 	CT_NEEDS_EACH_ONE, /* a helper or a SYN proxy must see every packet of the flow */
 	CT_LABEL,
+	CLIENT_IN,     /* the flow's first source, before SNAT, is in the set with this name */
 	ASKED_PORT_53, /* like TO_PORT_53, but before DNAT */
 	/* Verdicts and counters. */
 	ACCEPT,

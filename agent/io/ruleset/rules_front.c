@@ -99,6 +99,7 @@ static const struct chain_row chains[] = {
 	{ { "front_exit" }, POD_SIDE },
 	{ { "front_from_tunnel" }, POD_SIDE },
 	{ { "front_admit" }, POD_SIDE },
+	{ { "front_masqueraded" }, HAS_EXIT },
 	{ { "front_leave" }, INTERNET_SIDE },
 	{ { "front_leave_to_self" }, INTERNET_SIDE },
 	{ { 0 } },
@@ -134,7 +135,19 @@ static const struct row rows[] = {
 	{ "front_exit", "its answers will come from the front node", ALWAYS,
 	  { { ADD_LABEL, CT_LABEL_EXIT } } },
 	{ "front_exit", "this pod leaves by the exit", ALWAYS,
-	  { { SET_MARK, MARK_TO_GATEWAY }, { ACCEPT } } },
+	  { { SET_MARK, MARK_TO_GATEWAY } } },
+
+	/* A packet that is on its way while a flushed table returns has missed its mark, and is
+	 * masqueraded with this host's address. Only a chain after that one is sure to see it. */
+	{ "front_check_source", "a pod leaves by this host's own line", ALWAYS,
+	  { { CT_STATUS, IPS_SRC_NAT }, { IIF, VETH }, { OIF, OVERLAY, NOT },
+	    { GOTO, .name = "front_masqueraded" } } },
+	{ "front_masqueraded", "a client leaves here", ALWAYS,
+	  { { IIF, ITS_DEVICE }, { ACCEPT } }, rules_each_client_with_exit },
+	{ "front_masqueraded", "this pod has an exit", DUAL,
+	  { { CLIENT_IN, .name = "front_senders" }, { JUMP, .name = "front_exit" } } },
+	{ "front_masqueraded", "it should have taken the exit", ALWAYS,
+	  { { MARK, MARK_TO_GATEWAY }, { DROP } } },
 
 	/* On a pod's node: packets from the internet. */
 	{ "front_from_tunnel", "a pod", DUAL,

@@ -439,8 +439,10 @@ static void add_mark_match(struct nftnl_rule *rule, const struct step *step)
 		nft_match_mark(rule, step->operand);
 }
 
-static void add_conntrack_match(struct nftnl_rule *rule, const struct step *step)
+static void add_conntrack_match(struct builder *b, const struct step *step)
 {
+	struct nftnl_rule *rule = b->rule;
+	char name[NFT_ITEM_NAME_SIZE];
 	uint32_t none = NF_CT_STATE_INVALID_BIT | NF_CT_STATE_UNTRACKED_BIT;
 
 	switch (step->keyword) {
@@ -462,6 +464,12 @@ static void add_conntrack_match(struct nftnl_rule *rule, const struct step *step
 		break;
 	case CT_LABEL:
 		nft_match_ct_label(rule, step->operand);
+		break;
+	case CLIENT_IN:
+		nftnl_expr_set_u8(nft_load_ct(rule, b->six ? NFT_CT_SRC_IP6 : NFT_CT_SRC_IP,
+					      NFT_REG_1),
+				  NFTNL_EXPR_CT_DIR, IP_CT_DIR_ORIGINAL);
+		nft_look_up(rule, instance_name(name, step->name, b->it, b->six ? "6" : ""), false);
 		break;
 	case ASKED_PORT_53:
 		nft_match_meta_u8(rule, NFT_META_L4PROTO, IS, (uint8_t)step->operand);
@@ -816,7 +824,7 @@ static void add_step(struct builder *b, const struct step *step)
 	else if (step->keyword < CT_STATUS)
 		add_mark_match(b->rule, step);
 	else if (step->keyword < ACCEPT)
-		add_conntrack_match(b->rule, step);
+		add_conntrack_match(b, step);
 	else if (step->keyword < NOTRACK)
 		add_verdict(b, step);
 	else if (step->keyword < KEEP_SLOW)

@@ -23,6 +23,8 @@ static const char *const for_translated_packets[] = {
 	"postrouting_filter: translated connections",
 	"check_nat: other nodes' Weft ports are closed to SNAT",
 	"check_nat: a Service does not lead to a tunnel",
+	"front_check_source: a pod leaves by this host's own line",
+	"front_masqueraded: this pod has an exit",
 	"publish_sources: not from the internet",
 	"publish_sources: a target's host would not accept its own address",
 };

@@ -16,8 +16,12 @@ pytestmark = [pytest.mark.slow, pytest.mark.time_limit(900),
               pytest.mark.guest(without=("nft_reject_inet", "nft_dup_netdev"))]
 
 
-def complaints(status):
-    return " ".join(fault["why"] for fault in status["faults"])
+def publish(node):
+    return node.weftctl("publish", "25,25/udp", "mail", "--network=shop", check=False)
+
+
+def command_for(feature, text):
+    return re.search(f"lacks a module for {feature}; try '(.*?)'", " ".join(text.split()))[1]
 
 
 def test_other_features_work_until_the_modules_are_loaded():
@@ -26,17 +30,15 @@ def test_other_features_work_until_the_modules_are_loaded():
         mail, near = add_container(n2, "mail", "shop"), add_container(n1, "near", "shop")
         n1.weftctl("route", "add", "default", "via", "n1", "--network=shop")
         n1.weftctl("multicast", "on", "--network=shop")
-        said = n1.weftctl("publish", "25,25/udp", "mail", "--network=shop", check=False)
-        assert "modprobe -a nft_reject_inet" in " ".join(said.stderr.split())
-        status = n1.agent.wait_status(
-            lambda status: all(f"lacks a module for {feature}" in complaints(status)
-                               for feature in ("published ports", "multicast")), "both losses")
+        commands = [command_for("published ports", publish(n1).stderr),
+                    command_for("multicast", n1.agent.wait_code("access")["faults"][0]["why"])]
         wait_seen(mail, OUTSIDE, 445, rig.outside, n1.address)
         traffic.wait_open(Dial(mail, near))
         modules.withhold()
-        for command in re.findall("try '(.*?)'", complaints(status)):
+        for command in commands:
             n1.run("sh", "-c", command)
+        n1.agent.wait_code("well")
+        assert publish(n1).returncode == 0
         wait_seen(rig.outside, n1.address, 25, mail, OUTSIDE)
         with access.join(near) as listener:
             access.wait_heard(mail, listener)
-        n1.agent.wait_status(lambda status: "lacks" not in complaints(status), "no missing module")

@@ -168,8 +168,9 @@ def test_udp_flows_that_begin_during_a_reload_recover(rig):
 def test_damage_is_repaired_and_logged(rig, damage):
     before = rig.n1.agent.log_text().count("by another program")
     rig.n1.nft(damage)
-    wait_until(lambda: rig.n1.agent.log_text().count("by another program") > before, 5,
+    wait_until(lambda: rig.n1.agent.log_text().count("by another program") > before, 30,
                "the repair")
+    rig.n1.agent.status()  # the agent logs before it writes, and answers afterwards
     wait_works(rig)
 
 

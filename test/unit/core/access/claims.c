@@ -132,3 +132,19 @@ TEST(a_range_with_too_many_servers_stays_closed)
 	CHECK(front()->n_open == 1 && front()->spared.n == SPARED_PORTS_MAX);
 	end_slices();
 }
+
+/* `weftctl publish` waits for this version, whatever else has changed in the ledger. */
+TEST(the_version_follows_a_change_that_opens_nothing)
+{
+	struct command command = command_of(1, 0, COMMAND_ACCESS);
+
+	begin_slices();
+	publish(PROTOCOL_TCP, 20, 23);
+	report_servers(PROTOCOL_TCP, 0, 0);
+	command.access.entry = (struct access_entry){ ACCESS_MULTICAST, "shop" };
+	must_apply(&harness.ledger, command);
+	receive_ledger_news();
+	report_servers(PROTOCOL_TCP, 0, 0);
+	CHECK_UINT(front()->version, harness.ledger.config.changed);
+	end_slices();
+}

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which containers get the visitors of a published port. The core is the front node. */
+/* Which containers get the visitors of a published port. */
 #include "lib/slices.h"
 
 enum { HOME = 4, OFFSET = 2 };
@@ -21,15 +21,15 @@ static uint32_t run_web(unsigned number, const char *network)
 	return ip_in(peer.head.block, OFFSET);
 }
 
-static void publish_web_of_shop(void)
+static void publish_web_via(unsigned front, unsigned standby)
 {
 	struct command command = command_of(1, 0, COMMAND_ACCESS);
 
 	command.access.entry = (struct access_entry){
 		ACCESS_PORTS,
 		"shop",
-		1,
-		{ uid_of(SELF) },
+		2,
+		{ uid_of(front), uid_of(standby) },
 		.ports = { "web", 1, { { PROTOCOL_TCP, 443, 443, 443 } } },
 	};
 	must_apply(&harness.ledger, command);
@@ -70,7 +70,7 @@ TEST(a_namesake_on_another_network_is_no_target)
 	uint32_t web;
 
 	begin_slices();
-	publish_web_of_shop();
+	publish_web_via(SELF, 3);
 	web = run_web(HOME, "shop");
 	run_web(3, "blog");
 	publication = publication_after(1);
@@ -85,7 +85,7 @@ TEST(a_silent_node_gets_visitors_unless_another_has_a_target)
 	uint32_t web;
 
 	begin_slices();
-	publish_web_of_shop();
+	publish_web_via(SELF, 3);
 	web = run_web(HOME, "shop");
 	suspect(HOME);
 	CHECK(is_only(publication_after(30)->chosen, web));
@@ -93,5 +93,17 @@ TEST(a_silent_node_gets_visitors_unless_another_has_a_target)
 	CHECK(!harness_has_fault(&harness, FAULT_NO_TARGET));
 	web = run_web(2, "shop");
 	CHECK(is_only(publication_after(1)->chosen, web));
+	end_slices();
+}
+
+TEST(a_standby_takes_over_from_a_silent_front_node)
+{
+	begin_slices();
+	publish_web_via(HOME, SELF);
+	publication_after(1);
+	CHECK(harness.access->front.node.state != GATEWAY_HERE);
+	suspect(HOME);
+	publication_after(30);
+	CHECK(harness.access->front.node.state == GATEWAY_HERE);
 	end_slices();
 }

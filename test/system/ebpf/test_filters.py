@@ -18,7 +18,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.25)]
 
 # Another program's: it matches nothing.
 FOREIGN = "filter add dev eth0 ingress prio 7 protocol ip u32 match ip dst 203.0.113.1 flowid :1"
-OFFER = struct.pack("II", 5, 0)
+OFFER = struct.pack("II", 6, 0)  # EBPF_VERSION
 USUAL, RAISED = map(list, zip(*SYSCTLS.values()))
 
 

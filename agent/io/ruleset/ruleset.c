@@ -794,7 +794,7 @@ static void put_policy_removals(struct ruleset *ruleset, struct netlink_batch *b
 	policy_objects_put_removals(&ruleset->filter.objects, batch);
 }
 
-static bool keeps_extras(const struct ruleset_settings *settings, enum ruleset_extra extra)
+static bool keeps_unwanted(const struct ruleset_settings *settings, enum ruleset_extra extra)
 {
 	return (extra == NFT_EXTRA_RELEARNT && !settings->access->is_complete) ||
 	       (extra >= NFT_EXTRA_WAITS && !settings->peers_known) ||
@@ -805,7 +805,7 @@ static void put_elements(struct ruleset *ruleset, struct elements *set, bool rec
 			 struct netlink_batch *batch)
 {
 	const struct ruleset_set_kind *kind = set->set;
-	bool keep = keeps_extras(&ruleset->settings, kind->extra);
+	bool keep = keeps_unwanted(&ruleset->settings, kind->extra);
 
 	if (ruleset->differs && (recreate || !ruleset_items_agree(&ruleset->have, &ruleset->want,
 								  NFT_ITEM_SET, kind->name)))

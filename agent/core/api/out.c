@@ -125,19 +125,28 @@ struct action *out_add(struct out *out, enum action_type type)
 	return action;
 }
 
+static bool must_follow_answer(enum action_type type)
+{
+	return type == ACTION_ANSWER || type == ACTION_ATTACH || type == ACTION_DETACH ||
+	       type == ACTION_PURGE || type == ACTION_DIE;
+}
+
 void out_postpone_answers(struct out *out)
 {
 	struct action *all = out->actions.items;
+	size_t n = out->actions.n, i = 0;
 
-	for (size_t i = 0, left = out->actions.n; left > 0; left--) {
+	while (i < n && all[i].type != ACTION_ANSWER)
+		i++;
+	for (size_t left = n - i; left > 0; left--) {
 		struct action action = all[i];
 
-		if (action.type != ACTION_ANSWER && action.type != ACTION_DIE) {
+		if (!must_follow_answer(action.type)) {
 			i++;
 			continue;
 		}
-		memmove(all + i, all + i + 1, (out->actions.n - i - 1) * sizeof(*all));
-		all[out->actions.n - 1] = action;
+		memmove(all + i, all + i + 1, (n - i - 1) * sizeof(*all));
+		all[n - 1] = action;
 	}
 }
 

@@ -102,6 +102,7 @@ def assert_burst_answered(place, upstream, count, at_once, server=GATEWAY):
     sends them in groups of `at_once`, and repeats none."""
     waiting, address = [], upstream.getsockname()[0]
     with traffic.udp_socket(place, server) as client:
+        client.setsockopt(socket.SOL_SOCKET, traffic.SO_RCVBUFFORCE, 4096 * count)
         for first in range(0, count, at_once):
             for number in range(first, first + at_once):
                 client.sendto(query_for(f"host{number}.example.org"), (server, 53))
@@ -110,6 +111,7 @@ def assert_burst_answered(place, upstream, count, at_once, server=GATEWAY):
         assert len({query[2:] for query, _ in waiting}) == count, "queries were lost"
         for query, sender in waiting:
             upstream.sendto(answer_to(query, address), sender)
+        for _ in waiting:
             assert traffic.receive(client, "an answer")[0].endswith(socket.inet_aton(address))
 
 

@@ -95,14 +95,10 @@ static const struct set_row sets[] = {
 };
 
 static const struct chain_row chains[] = {
-	{ { "front_from_pods" }, POD_SIDE },
-	{ { "front_exit" }, POD_SIDE },
-	{ { "front_from_tunnel" }, POD_SIDE },
-	{ { "front_admit" }, POD_SIDE },
-	{ { "front_masqueraded" }, HAS_EXIT },
-	{ { "front_leave" }, INTERNET_SIDE },
-	{ { "front_leave_to_self" }, INTERNET_SIDE },
-	{ { 0 } },
+	{ { "front_from_pods" }, POD_SIDE },          { { "front_exit" }, POD_SIDE },
+	{ { "front_from_tunnel" }, POD_SIDE },        { { "front_admit" }, POD_SIDE },
+	{ { "front_masqueraded" }, HAS_EXIT },        { { "front_leave" }, INTERNET_SIDE },
+	{ { "front_leave_to_self" }, INTERNET_SIDE }, { { 0 } },
 };
 
 /* clang-format off */

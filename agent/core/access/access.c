@@ -61,9 +61,16 @@ static bool has_work(const struct access_ctx *ctx)
 	return may_work(ctx) && (ctx->view->config.n_access > 0 || !ctx->is_idle);
 }
 
-static uint64_t local_version_of(const struct access_ctx *ctx)
+/* The routes to Nodes, which need no entry, depend on no pod. */
+static bool follows_pods(const struct access_ctx *ctx)
 {
-	return ctx->view->config.changed + names_local_version(ctx->policy);
+	return ctx->view->config.n_access > 0;
+}
+
+static bool has_local_change(const struct access_ctx *ctx)
+{
+	return ctx->want.serial == 0 || ctx->config_version != ctx->view->config.changed ||
+	       (follows_pods(ctx) && ctx->local_version != names_local_version(ctx->policy));
 }
 
 static void list_gateways(struct access_ctx *ctx)
@@ -110,14 +117,14 @@ static void build_want(struct access_ctx *ctx, bool is_complete)
 	ports_want(ctx);
 	claims_want(ctx);
 	list_gateways(ctx);
-	ctx->local_version = local_version_of(ctx);
+	ctx->local_version = names_local_version(ctx->policy);
 	ctx->remote_version = names_version(ctx->policy);
 	ctx->built_at = ctx->out->now;
 }
 
 static struct instant remote_change_due(const struct access_ctx *ctx)
 {
-	return ctx->remote_version == names_version(ctx->policy)
+	return !follows_pods(ctx) || ctx->remote_version == names_version(ctx->policy)
 		       ? instant_never()
 		       : instant_add_ms(ctx->built_at, ACCESS_PAUSE_MS);
 }
@@ -141,7 +148,7 @@ void access_run(struct access_ctx *ctx)
 	multicast_run(ctx);
 	has_new_front = front_run(ctx);
 	if (routes_run(ctx) || has_new_nodes || has_new_front || ports_run(ctx) ||
-	    ctx->claims.has_changed || ctx->local_version != local_version_of(ctx) ||
+	    ctx->claims.has_changed || has_local_change(ctx) ||
 	    is_complete != ctx->want.is_complete || ctx->want.api_port != ctx->settings->api_port ||
 	    instant_reached(ctx->out->now, remote_change_due(ctx)))
 		build_want(ctx, is_complete);

@@ -84,9 +84,8 @@ struct access_ctx {
 	 * it has carried out the step. */
 	struct arena arena, previous;
 	uint64_t config_version; /* of the ledger's configuration, when `want` was built */
-	/* Change counters as they were when `want` was last built. local_version covers the
-	 * ledger's configuration and this node's pods, and remote_version covers other nodes' pods
-	 * too. If either counter has moved on, `want` is out of date. */
+	/* Change counters as they were when `want` was last built. local_version covers this node's
+	 * pods, and remote_version those of other nodes too. */
 	uint64_t local_version, remote_version;
 	struct instant built_at;
 	/* The latest errors and client handshake times from io/access, which configures the kernel;

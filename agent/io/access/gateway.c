@@ -176,9 +176,10 @@ static bool has_family(const struct route_list *list, uint8_t len)
 
 /* The priorities that the kernel's ip rules of one family have. */
 struct priorities {
-	uint32_t ours;  /* for marked packets, or 0 if there is no such rule */
-	uint8_t family; /* a kernel without IPv6 answers with the rules of other families */
-	uint32_t ahead; /* the one that ours needs in order to precede a full tunnel's */
+	uint32_t ours;        /* for marked packets, or 0 if there is no such rule */
+	uint8_t family;       /* a kernel without IPv6 answers with the rules of other families */
+	uint32_t ahead;       /* the one that ours needs in order to precede a full tunnel's */
+	uint32_t suppressing; /* of the first rule with "suppress_prefixlength 0", or 0 */
 	bool has_fallback;
 };
 
@@ -189,8 +190,9 @@ static void clear_priorities(void *arg)
 	*found = (struct priorities){ .family = found->family, .ahead = PRIORITY_OF_MARK };
 }
 
-/* wg-quick takes all packets by a rule "not fwmark N", and puts one more rule in front of that. We
- * overtake no other kind of rule, because an administrator may rely on it. */
+/* wg-quick takes all packets by a rule "not fwmark N", and then puts one more rule in front of all,
+ * which may already include ours. We overtake no other kind of rule, because an administrator may
+ * rely on it. The kernel lists the rules by priority. */
 static void decode_priority(void *arg, const struct nlmsghdr *message)
 {
 	const struct fib_rule_hdr *header = mnl_nlmsg_get_payload(message);
@@ -201,12 +203,14 @@ static void decode_priority(void *arg, const struct nlmsghdr *message)
 	attr_table(message, sizeof(*header), at, FRA_PROTOCOL + 1);
 	priority = attr_u32(at[FRA_PRIORITY], 0);
 	found->has_fallback |= priority == PRIORITY_OF_REST;
+	if (attr_u32(at[FRA_SUPPRESS_PREFIXLEN], UINT32_MAX) == 0 && !found->suppressing)
+		found->suppressing = priority;
 	if (!at[FRA_FWMARK] || header->family != found->family)
 		return;
 	if (attr_u32(at[FRA_TABLE], 0) == ROUTING_TABLE)
 		found->ours = priority;
 	else if (header->flags & FIB_RULE_INVERT && priority > 2 && priority <= found->ahead)
-		found->ahead = priority - 2;
+		found->ahead = found->suppressing > 1 ? found->suppressing - 1 : priority - 2;
 }
 
 static struct priorities read_priorities(struct access_pass *pass, uint8_t len, bool is_wanted)

@@ -157,6 +157,19 @@ def test_administrators_ip_rule_comes_first(rig):
         rig.n2.ip("rule del priority 100")
 
 
+def test_full_tunnels_rules_come_one_by_one(rig):
+    """As wg-quick adds them. The agent may have moved its own before the second comes."""
+    def is_first():
+        rules = rig.n2.run("ip", "rule").splitlines()
+        return "lookup 6785" in rules[1] or NotYet(str(rules))
+    rules = "not fwmark 51820 table 51820", "table main suppress_prefixlength 0"
+    for rule in rules:
+        rig.n2.ip(f"rule add {rule}")
+        wait_until(is_first, 5, "Weft's rule to be the first")
+    rig.n2.ip("\n".join(f"rule del {rule}" for rule in rules))
+    wait_until(lambda: "678:" in rig.n2.run("ip", "rule"), 30, "the usual priority")
+
+
 @pytest.mark.slow
 def test_beside_a_full_tunnel(rig):
     """wg-quick puts its ip rules in front of all others."""

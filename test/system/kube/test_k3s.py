@@ -104,6 +104,12 @@ def move(kube, follow):
     assert "all is well on 2 nodes" in follow("kubectl -n weft rollout")[0]
 
 
+def test_server_tells_the_port_that_nodes_dial(kube):
+    """weft-kube reads it there. k3s runs the server itself on another port, behind a proxy."""
+    told = json.loads(kube.kubectl("get", "--raw", "/api"))
+    assert told["serverAddressByClientCIDRs"][0]["serverAddress"].endswith(":6443")
+
+
 def test_flannel_works(kube):
     start_application(kube)
     wait_application(kube, "flannel")

@@ -41,11 +41,11 @@ void agent_access_turn(struct agent *agent)
 			log_line(agent->log, LOG_WARN, "%s -> retrying", report.error[part]);
 	is_new = memcmp(&report, &access->report, sizeof(report)) != 0;
 	access->report = report;
-	if (!is_new && !news->in_use)
+	if (!is_new && !news->in_use && news->found.n == 0)
 		return;
-	agent_event(agent,
-		    &(struct event){ .type = EVENT_ACCESS,
-				     .access = &(struct access_news){ &report, news->in_use } });
+	agent_event(agent, &(struct event){ .type = EVENT_ACCESS,
+					    .access = &(struct access_news){ &report, news->in_use,
+									     news->found } });
 	loop_soon(&agent->loop);
 }
 

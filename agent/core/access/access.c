@@ -33,6 +33,7 @@ void access_done(struct access_ctx *ctx)
 	arena_done(&ctx->arena);
 	arena_done(&ctx->previous);
 	free(ctx->claims.open);
+	free(ctx->unheard.items);
 	free(ctx->report);
 	free(ctx->gateways);
 	free(ctx->nodes.routes);
@@ -45,6 +46,8 @@ void access_reported(struct access_ctx *ctx, const struct access_news *news)
 	free(ctx->report);
 	ctx->report = xmemdup(news->report, sizeof(*news->report));
 	ctx->nodes.review_at = ctx->out->now;
+	if (news->found.n > 0)
+		listed_found(ctx, news->found);
 	if (news->in_use)
 		claims_decide(ctx, news->in_use);
 }
@@ -109,6 +112,7 @@ static void build_want(struct access_ctx *ctx, bool is_complete)
 		.agent_port = ctx->settings->port,
 		.api_port = ctx->settings->api_port,
 	};
+	listed_begin(ctx);
 	clients_want(ctx);
 	routes_want(ctx);
 	hosts_want(ctx);
@@ -116,6 +120,7 @@ static void build_want(struct access_ctx *ctx, bool is_complete)
 	front_want(ctx);
 	ports_want(ctx);
 	claims_want(ctx);
+	listed_end(ctx);
 	list_gateways(ctx);
 	ctx->local_version = names_local_version(ctx->policy);
 	ctx->remote_version = names_version(ctx->policy);
@@ -148,7 +153,7 @@ void access_run(struct access_ctx *ctx)
 	multicast_run(ctx);
 	has_new_front = front_run(ctx);
 	if (routes_run(ctx) || has_new_nodes || has_new_front || ports_run(ctx) ||
-	    ctx->claims.has_changed || has_local_change(ctx) ||
+	    ctx->claims.has_changed || ctx->has_found_pods || has_local_change(ctx) ||
 	    is_complete != ctx->want.is_complete || ctx->want.api_port != ctx->settings->api_port ||
 	    instant_reached(ctx->out->now, remote_change_due(ctx)))
 		build_want(ctx, is_complete);

@@ -14,6 +14,7 @@
  *   ports.c      finds the targets of published ports
  *   claims.c     decides which of those ports a front node opens
  *   multicast.c  follows which pods have joined which groups
+ *   listed.c     keeps the pods of silent nodes in those lists after a restart
  *   scope.c      says whether a pod is in a network or a namespace
  *
  * Each file fills in its part of a struct want_access, which access.c rebuilds after any change and
@@ -102,6 +103,9 @@ struct access_ctx {
 	struct node_routes nodes;
 	struct front front;
 	struct claims claims;
+	/* What the previous agent listed, in blocks that we have not heard of. On the heap. */
+	struct listed_pods unheard;
+	bool has_found_pods;        /* `want` lacks them */
 	struct instant announce_at; /* the earliest time to announce changed multicast groups */
 	bool has_new_groups;
 };
@@ -183,6 +187,13 @@ bool ports_is_down(const struct access_ctx *ctx, const struct named_pod *pod);
 uint16_t ports_of_flow(const struct access_ctx *ctx, const struct flow *flow);
 /* Answers a cluster-wide query with the ports that this node has opened. */
 void ports_describe(struct access_ctx *ctx, struct query_facts *ret);
+
+/* ---- listed.c: other nodes' pods across a restart */
+
+/* Returns a node that had a pod of this entry before this agent started, and has not been heard of
+ * since. Returns NULL if there is none. */
+const struct uid *listed_unheard_node(const struct access_ctx *ctx,
+				      const struct access_entry *entry);
 
 /* ---- scope.c: which pods belong to a scope */
 

@@ -112,6 +112,8 @@ static struct want_gateway choose_node(const struct access_ctx *ctx,
 		want.state = GATEWAY_HERE;
 	else if (node && (want.ip = flow_node_address(ctx->policy, node)))
 		want.state = GATEWAY_ELSEWHERE;
+	else if (node && !members_by_uid(&ctx->route->member->members, node))
+		want.state = GATEWAY_UNDECIDED; /* not heard of since we started */
 	return want;
 }
 

@@ -6,7 +6,6 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "base/siphash.h"
 #include "base/text.h"
 #include "core/api/mutants.h"
 #include "core/api/query_result.h"
@@ -113,17 +112,43 @@ static void add_address(struct scope_addresses *list, uint32_t address)
 	*VEC_PUSH(list->items, list->n, list->cap) = address;
 }
 
+struct targets {
+	struct scope_addresses chosen, up, all;
+	enum node_health best;
+};
+
 /* New visitors go to the healthiest targets that are ready. That may be one on a silent node, whose
- * kernel forwards packets while its agent is stopped. Visitors who are connected keep their target
- * unless its node is silent and a better one exists. */
+ * kernel forwards packets while its agent is stopped. */
+static void add_target(struct access_ctx *ctx, struct targets *targets, uint32_t ip, bool is_ready)
+{
+	const struct uid *node = flow_owner_of(ctx->policy, ip);
+	enum node_health health = health_of(ctx, node);
+
+	watch_node(ctx, node);
+	add_address(&targets->all, ip);
+	if (health > NODE_HEALTH_DEAD)
+		add_address(&targets->up, ip);
+	if (RULE(target_is_ready, !is_ready))
+		return;
+	if (health > targets->best) {
+		targets->best = health;
+		targets->chosen.n = 0;
+	}
+	if (health == targets->best && targets->chosen.n < TARGETS_MAX)
+		add_address(&targets->chosen, ip);
+}
+
+/* Visitors who are connected keep their target unless its node is silent and a better one
+ * exists. */
 static void list_targets(struct access_ctx *ctx, const struct access_entry *entry,
 			 struct want_publication *want)
 {
-	struct scope_addresses local = { 0 }, chosen = { 0 }, up = { 0 }, all = { 0 };
-	enum node_health best = NODE_HEALTH_DEAD;
+	struct scope_addresses local = { 0 }, unheard = { 0 };
+	struct targets targets = { .best = NODE_HEALTH_DEAD };
+	bool has_better;
 
 	for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);) {
-		enum node_health health;
+		bool is_ready;
 
 		if (!ports_is_target(entry, &pod) ||
 		    RULE(target_can_answer, front_lacks_route(pod.identity)))
@@ -132,24 +157,23 @@ static void list_targets(struct access_ctx *ctx, const struct access_entry *entr
 			add_address(&local, pod.ip);
 		if (RULE(only_front_forwards, !ctx->want.front.is_listed))
 			continue;
-		watch_node(ctx, pod.node);
-		health = health_of(ctx, pod.node);
-		add_address(&all, pod.ip);
-		if (health > NODE_HEALTH_DEAD)
-			add_address(&up, pod.ip);
-		if (RULE(target_is_ready, identity_label(pod.identity, LABEL_UNREADY)))
-			continue;
-		if (health > best) {
-			best = health;
-			chosen.n = 0;
-		}
-		if (health == best && chosen.n < TARGETS_MAX)
-			add_address(&chosen, pod.ip);
+		is_ready = !identity_label(pod.identity, LABEL_UNREADY);
+		add_target(ctx, &targets, pod.ip, is_ready);
+		if (is_ready)
+			listed_note(ctx, want->id, pod.ip);
 	}
+	if (ctx->want.front.is_listed)
+		listed_add_unheard(ctx, want->id, &unheard);
+	for (size_t i = 0; i < unheard.n; i++) {
+		add_target(ctx, &targets, unheard.items[i], true);
+		listed_note(ctx, want->id, unheard.items[i]);
+	}
+	has_better = targets.best > NODE_HEALTH_DEAD;
 	want->local = scope_finish_list(&local, &ctx->arena);
-	want->chosen = scope_finish_list(&chosen, &ctx->arena);
-	want->kept = scope_finish_list(best > NODE_HEALTH_DEAD ? &up : &all, &ctx->arena);
-	free(best > NODE_HEALTH_DEAD ? all.items : up.items);
+	want->chosen = scope_finish_list(&targets.chosen, &ctx->arena);
+	want->kept = scope_finish_list(has_better ? &targets.up : &targets.all, &ctx->arena);
+	free(has_better ? targets.all.items : targets.up.items);
+	free(unheard.items);
 }
 
 static void list_hosts(struct access_ctx *ctx, struct want_front *want)
@@ -172,16 +196,6 @@ static void list_hosts(struct access_ctx *ctx, struct want_front *want)
 	}
 }
 
-static uint32_t id_of(const struct access_entry *entry)
-{
-	struct siphash hash;
-
-	siphash_init(&hash, (const uint8_t[16]){ 0 });
-	siphash_update(&hash, entry->scopes, strlen(entry->scopes) + 1);
-	siphash_update(&hash, entry->ports.target, strlen(entry->ports.target));
-	return (uint32_t)siphash_final(&hash);
-}
-
 void ports_want(struct access_ctx *ctx)
 {
 	const struct ledger_config *config = &ctx->view->config;
@@ -196,7 +210,7 @@ void ports_want(struct access_ctx *ctx)
 		if (entry->kind != ACCESS_PORTS)
 			continue;
 		front->n_publications++;
-		want->id = id_of(entry);
+		want->id = listed_id(entry);
 		want->n_ports = entry->ports.n;
 		memcpy(want->ports, entry->ports.ranges, sizeof(want->ports));
 		list_targets(ctx, entry, want);

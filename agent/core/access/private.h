@@ -30,6 +30,16 @@ struct scope_addresses {
 /* Sorts the addresses, and moves them into the arena. */
 struct address_list scope_finish_list(struct scope_addresses *addresses, struct arena *arena);
 
+/* ---- listed.c: other nodes' pods across a restart */
+
+uint32_t listed_id(const struct access_entry *entry);
+void listed_found(struct access_ctx *ctx, struct listed_pods found);
+/* These two frame each rebuild of ctx->want, and only between them may the others be called. */
+void listed_begin(struct access_ctx *ctx);
+void listed_end(struct access_ctx *ctx);
+void listed_add_unheard(const struct access_ctx *ctx, uint32_t id, struct scope_addresses *list);
+void listed_note(struct access_ctx *ctx, uint32_t id, uint32_t ip);
+
 /* ---- the parts of each feature that access_run() calls */
 
 void clients_run(struct access_ctx *ctx);

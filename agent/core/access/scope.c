@@ -66,10 +66,14 @@ struct address_list scope_list_local(struct access_ctx *ctx, const struct access
 struct address_list scope_list_cluster(struct access_ctx *ctx, const struct access_entry *route)
 {
 	struct scope_addresses found = { 0 };
+	uint32_t id = listed_id(route);
 
 	for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);)
 		if (pod_may_use(ctx, route, pod.ip, pod.identity))
 			*VEC_PUSH(found.items, found.n, found.cap) = pod.ip;
+	listed_add_unheard(ctx, id, &found);
+	for (size_t i = 0; i < found.n; i++)
+		listed_note(ctx, id, found.items[i]);
 	return scope_finish_list(&found, &ctx->arena);
 }
 

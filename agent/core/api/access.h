@@ -154,6 +154,17 @@ static inline bool address_list_has(struct address_list list, uint32_t address)
 	return at < list.n && list.items[at] == address;
 }
 
+/* Says that another node's pod was listed for a ledger entry, as its user or its target. */
+struct listed_pod {
+	uint32_t entry; /* derived from what decides about the entry's pods */
+	uint32_t ip;
+};
+
+struct listed_pods {
+	size_t n, cap;
+	struct listed_pod *items;
+};
+
 struct prefix_list {
 	size_t n;
 	const struct ip_prefix *items;
@@ -304,6 +315,7 @@ struct want_access {
 	 * connect to it. */
 	bool is_host_open;
 	struct address_list open_to;
+	struct listed_pods listed; /* for the next agent to find */
 };
 
 /* ---- what the kernel reports */
@@ -350,6 +362,7 @@ struct access_report {
 struct access_news {
 	const struct access_report *report;
 	const struct ports_in_use *in_use;
+	struct listed_pods found; /* in the first event: those of the previous agent */
 };
 
 /* Says that a pod has joined or left a multicast group, as read from its IGMP report. `pod` and

@@ -34,7 +34,12 @@ static void find_targets(struct status_ctx *ctx, const struct access_entry *entr
 			 Weft__Local__Publication *ret)
 {
 	struct names up = { 0 }, down = { 0 }, unready = { 0 }, unrouted = { 0 };
+	const struct uid *unheard = listed_unheard_node(ctx->access, entry);
 
+	if (unheard)
+		add_name(ctx, &down,
+			 out_text(ctx->out, "a target on %s (down)",
+				  node_name_of(ctx->node, unheard)));
 	for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);) {
 		if (!ports_is_target(entry, &pod))
 			continue;

@@ -40,6 +40,7 @@ static void forget_ports(struct access_io *io)
 void access_io_free(struct access_io *io)
 {
 	forget_ports(io);
+	free(io->news.found.items);
 	free(io->found_open.items);
 	free(io->found_spared.items);
 	stale_flows_free(io->stale_flows);
@@ -215,6 +216,9 @@ static void run_pass(struct access_io *io)
 
 void access_io_want(struct access_io *io, const struct want_access *want)
 {
+	/* If this fails, the core lists only the pods that it hears of. */
+	if (!io->want)
+		(void)ruleset_read_listed(io->ruleset, &io->news.found, &(struct err){ 0 });
 	io->want = want;
 	run_pass(io);
 }
@@ -237,6 +241,9 @@ const struct access_news *access_io_pop_news(struct access_io *io, bool *ret_is_
 {
 	if (!io->has_news)
 		return NULL;
+	if (io->has_told)
+		io->news.found.n = 0;
+	io->has_told = true;
 	io->has_news = false;
 	io->news.report = &io->report;
 	*ret_is_applied = io->is_applied;

@@ -23,6 +23,7 @@ struct access_io {
 	struct stale_flows *stale_flows;
 	/* The result of the last pass. */
 	bool has_news, is_applied;
+	bool has_told; /* the core has had the first one */
 	struct access_news news;
 	struct access_report report;
 	struct ports_in_use in_use;

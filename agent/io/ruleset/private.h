@@ -179,6 +179,11 @@ void ruleset_claims_want(struct elements sets[static NFT_SETS], const struct wan
 int ruleset_claims_read(struct netlink *nl, enum ruleset_set set, struct ruleset_claims *ret,
 			struct err *err);
 
+/* ---- the pods of other nodes that the core has listed (listed.c) */
+
+void ruleset_listed_want(struct elements *set, struct listed_pods listed);
+int ruleset_listed_read(struct netlink *nl, struct listed_pods *ret, struct err *err);
+
 /* ---- the table netdev weft (wiring.c) */
 
 /* `settings` must have links. Returns the number of changes, or a negative errno. */

@@ -200,6 +200,7 @@ static void follow_subjects(struct ruleset *ruleset)
 	follow_firewall(ruleset);
 	address_sets_follow(&ruleset->address_sets, settings);
 	ruleset_claims_want(ruleset->sets, &settings->access->front);
+	ruleset_listed_want(&ruleset->sets[NFT_LISTED_PODS], settings->access->listed);
 	ruleset_items_want(&ruleset->want, settings);
 	if (!ruleset_items_equal(&ruleset->want, &ruleset->have))
 		ruleset->differs = true;
@@ -1045,6 +1046,11 @@ int ruleset_read_claims(struct ruleset *ruleset, struct ruleset_claims *open,
 {
 	return ruleset_claims_read(ruleset->nl, NFT_OPEN_PORTS, open, err)
 		       ?: ruleset_claims_read(ruleset->nl, NFT_SPARED_PORTS, spared, err);
+}
+
+int ruleset_read_listed(struct ruleset *ruleset, struct listed_pods *ret, struct err *err)
+{
+	return ruleset_listed_read(ruleset->nl, ret, err);
 }
 
 bool ruleset_count_flows(struct ruleset *ruleset, uint64_t *ret)

@@ -126,6 +126,7 @@ enum ruleset_set {
 	 * them that it leaves to its own programs (protocol . port). */
 	NFT_OPEN_PORTS,
 	NFT_SPARED_PORTS,
+	NFT_LISTED_PODS, /* entry . address, as in struct listed_pod; no rule uses it */
 	/* The flows that have been reported lately (client . server . protocol . port), and the
 	 * rates of reports by address. Our nftables rules fill these sets. */
 	NFT_ASKED_FLOWS,
@@ -167,6 +168,7 @@ enum {
 	TYPE_ETHER = 9,
 	TYPE_PROTO = 12,
 	TYPE_PORT = 13,
+	TYPE_MARK = 19,
 	TYPE_IFNAME = 41,
 	TYPE_BITS = 6,
 };
@@ -510,6 +512,8 @@ struct ruleset_claims {
  * items. */
 int ruleset_read_claims(struct ruleset *ruleset, struct ruleset_claims *open,
 			struct ruleset_claims *spared, struct err *err);
+/* Likewise for NFT_LISTED_PODS. */
+int ruleset_read_listed(struct ruleset *ruleset, struct listed_pods *ret, struct err *err);
 
 /* Reads how many flows the rules have reported, or held back by their rate limit. Returns false if
  * the kernel does not have those rules. */

@@ -90,6 +90,8 @@ const struct ruleset_set_kind nft_sets[NFT_SETS] = {
 			     ORDER_NETWORK, NFT_EXTRA_REMOVED, INTERNET_SIDE },
 	[NFT_SPARED_PORTS] = { "front_spared_ports", TYPE_PROTO << TYPE_BITS | TYPE_PORT, 8,
 			       ORDER_NETWORK, NFT_EXTRA_REMOVED, INTERNET_SIDE },
+	[NFT_LISTED_PODS] = { "route_listed_pods", TYPE_MARK << TYPE_BITS | TYPE_IPADDR, 8,
+			      ORDER_MIXED, NFT_EXTRA_RELEARNT, ALWAYS },
 	[NFT_ASKED_FLOWS] =
 		FILLED_BY_RULES("flows_asked_flows", TYPE_FLOW(TYPE_IPADDR), 16, ALWAYS),
 	[NFT_ASKED_FLOWS6] =

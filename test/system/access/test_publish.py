@@ -197,6 +197,25 @@ def test_ports_stay_open_while_the_agent_at_home_is_stopped(rig):
         rig.n2.agent.start()
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("silent, restarted", [("n2", "n1"), ("n1", "n2")])
+def test_restart_beside_a_stopped_agent(rig, silent, restarted):
+    """The new agent never hears of the other node's pods, nor of its address."""
+    silent, restarted = getattr(rig, silent).agent, getattr(rig, restarted).agent
+    for agent in silent, restarted:
+        agent.wait_ready()
+    wait_visited(rig)
+    silent.stop()
+    try:
+        restarted.restart(ready=False)
+        restarted.wait_status(lambda status: int(status["uptime_ms"]) > 12000,
+                              "the agent to stop waiting")
+        wait_visited(rig)
+        wait_leaves_by(rig, rig.n1)
+    finally:
+        silent.start()
+
+
 @pytest.mark.parametrize("rules", ["DOCKER", "UFW"])
 def test_beside_a_firewall(rig, rules):
     for node in rig.nodes:

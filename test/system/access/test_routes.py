@@ -201,13 +201,14 @@ def test_trace_follows_the_route(rig):
 def test_pods_come_and_go_under_a_stream(rig):
     def users(node):
         sets = [item["set"] for item in node.weft_table() if "elem" in item.get("set", {})]
-        return [one["elem"] for one in sets if one["name"].startswith("route_")]
+        keys = [key for one in sets if one["name"].startswith("route_") for key in one["elem"]]
+        return {key["concat"][-1] if "concat" in key else key for key in keys}
     with traffic.Stream(rig.web, rig.nas, rate=2000) as stream:
         for number in range(20):
             add_container(rig.n1, f"brief{number}", "shop").remove()
         stream.assert_no_loss()
     for node in (rig.n1, rig.n2):
-        wait_until(lambda node=node: users(node) == [[rig.web.address]], 30, "old pods to go")
+        wait_until(lambda node=node: users(node) == {rig.web.address}, 30, "old pods to go")
         assert "table inet weft" not in node.agent.log_text()
 
 

@@ -379,8 +379,10 @@ void client_reply(struct ipam_ctx *ctx, const struct uid *from, const struct rep
 	case OUTCOME_NO_LEADER:
 	case OUTCOME_BUSY:
 	case OUTCOME_UNKNOWN:
+		/* Never sooner than we were asked to, or the leader makes us wait again. */
 		commands->send_at = instant_add_ms(
-			ctx->out->now, prng_jitter_ms(&ctx->node->prng, wait_of(reply, 200), 50));
+			ctx->out->now,
+			prng_jitter_ms(&ctx->node->prng, wait_of(reply, 200) * 5 / 4, 20));
 		break;
 	case OUTCOME_COUNT:
 		break;

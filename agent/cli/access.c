@@ -30,7 +30,7 @@ void access_read_scopes(const struct call *call, struct access_entry *entry)
 		add_scopes(call, entry, "network", call->networks.items[i], "");
 	if (call->ns)
 		add_scopes(call, entry, "namespace", call->ns, SCOPE_NAMESPACE);
-	if (!*entry->scopes)
+	if (!*entry->scopes && !(entry->kind == ACCESS_HOST && call->node))
 		die(call, EXIT_USAGE,
 		    "'%s' needs --network NAME, or --namespace NAME in Kubernetes%s",
 		    call->verb->name,
@@ -111,7 +111,9 @@ static const char *gateway_remark(const Weft__Local__Gateway *gateway)
 {
 	if (gateway->left)
 		return " (left)";
-	return gateway->down ? " (down)" : "";
+	if (gateway->down)
+		return " (down)";
+	return gateway->waits ? " (waiting)" : "";
 }
 
 const char *access_gateways_text(struct arena *arena, const Weft__Local__Route *route)
@@ -149,9 +151,20 @@ void access_note_unrouted(const char *containers)
 		   containers);
 }
 
+static bool is_awaited(const Weft__Local__Status *status)
+{
+	for (size_t i = 0; i < status->n_waiting; i++)
+		if (strcmp(status->waiting[i]->node, status->name) == 0)
+			return true;
+	return false;
+}
+
+/* We agree to the entry as it was typed. What else the ledger has in it goes on waiting. */
 void access_add(const struct call *call, const struct access_entry *entry)
 {
 	ledger_send(call, &(struct command){ .op = COMMAND_ACCESS, .access = { *entry } });
+	if (entry->kind != ACCESS_MULTICAST && is_awaited(client_ask_status(call, 0)))
+		ledger_agree(call, entry, false);
 }
 
 void access_remove(const struct call *call, const struct access_entry *entry)

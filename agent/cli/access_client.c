@@ -310,6 +310,7 @@ static enum exit_status run_add(const struct call *call)
 			   "%s has the address %s, and connects to %s; allow UDP %u into %s",
 			   client->name, client->address, endpoint_text(call, node->hub),
 			   node->hub->port, client->node);
+	(void)access_agree_advise(call, &rows, &entry);
 	return EXIT_OK;
 }
 

@@ -172,7 +172,7 @@ static void confirm(const struct call *call, const struct ledger_config *before,
 
 /* ---- the verbs */
 
-static void print_result(const struct call *call, const struct access_entry *added)
+static void print_result(const struct call *call, const struct access_entry *added, bool waits)
 {
 	/* With this list, the agent answers only once it has heard of the other nodes' pods. */
 	const Weft__Local__Status *status = client_ask_status(call, WITH_CONTAINERS);
@@ -186,7 +186,7 @@ static void print_result(const struct call *call, const struct access_entry *add
 			continue;
 		ports = arena_printf(call->arena, "port%s %s of %s", plural(added->ports.n),
 				     call->arg, one->route->gateways[0]->node);
-		if (*one->targets)
+		if (*one->targets && !waits)
 			show_sentence("%s now lead%s to %s", ports, added->ports.n == 1 ? "s" : "",
 				      one->targets);
 		else
@@ -198,10 +198,25 @@ static void print_result(const struct call *call, const struct access_entry *add
 	}
 }
 
+static void advise_exit(const struct call *call, const struct ledger_config *before,
+			const struct access_entry *added)
+{
+	const struct access_entry *exit =
+		entries_find(before, &(struct access_entry){ ACCESS_EXIT });
+
+	if (client_ask_status(call, 0)->standalone && !entries_find(before, added) &&
+	    !(exit && entries_share_scope(exit, added)) &&
+	    !begins_with(added->scopes, SCOPE_NAMESPACE))
+		show_sentence("whoever breaks into %s reaches its host and LAN; to close them, run "
+			      "'weftctl route add default --network %s'",
+			      added->ports.target, added->scopes);
+}
+
 static enum exit_status run_publish(const struct call *call)
 {
 	struct access_entry entry = read_ports(call);
 	struct rows rows;
+	bool waits;
 
 	read_target(call, &entry);
 	if (call->args[2] && (!call->args[3] || strcmp(call->args[2], "via") != 0))
@@ -212,11 +227,13 @@ static enum exit_status run_publish(const struct call *call)
 		access_read_nodes(call, &rows, call->args[3], &entry);
 	access_add(call, &entry);
 	confirm(call, rows.config, &entry);
+	waits = access_agree_advise(call, &rows, &entry);
 	if (call->json) {
 		json_end(call, json_with("added", call->arg));
 		return EXIT_OK;
 	}
-	print_result(call, &entry);
+	print_result(call, &entry, waits);
+	advise_exit(call, rows.config, &entry);
 	access_note_front(call, &rows, &entry);
 	access_note_empty_networks(call, &entry);
 	return EXIT_OK;

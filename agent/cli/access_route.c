@@ -63,20 +63,53 @@ static void name_losers(const struct access_entry *old, const struct access_entr
 			show_sentence("it is no longer open to %s", one.scopes);
 }
 
+static void read_guests(const struct call *call, const struct rows *rows, struct access_entry *host)
+{
+	for (char *rest = arena_strdup(call->arena, call->node), *name;
+	     (name = strsep(&rest, ","));) {
+		struct uid guest = access_find_node(call, rows, name);
+
+		if (host->host.n_guests == ACCESS_GUESTS_MAX)
+			die(call, EXIT_USAGE, "give at most %d nodes", ACCESS_GUESTS_MAX);
+		host->host.guests[host->host.n_guests++] = guest;
+	}
+}
+
+static void name_lost_guests(const struct rows *rows, const struct access_entry *old,
+			     const struct access_entry *host)
+{
+	for (size_t i = 0; old && i < old->host.n_guests; i++) {
+		const char *name = access_node_name(rows, &old->host.guests[i]);
+		bool stays = false;
+
+		for (size_t k = 0; k < host->host.n_guests; k++)
+			stays |= uid_eq(&old->host.guests[i], &host->host.guests[k]);
+		if (name && !stays)
+			show_sentence("it is no longer open to the host %s", name);
+	}
+}
+
 static enum exit_status open_host(const struct call *call)
 {
 	struct rows rows = ledger_fetch(call);
 	struct access_entry host = read_host(call, &rows);
+	const struct access_entry *old = entries_find(rows.config, &host);
+	bool waits;
 
 	access_read_scopes(call, &host);
+	if (call->node)
+		read_guests(call, &rows, &host);
 	access_add(call, &host);
+	waits = access_agree_advise(call, &rows, &host);
 	if (call->json) {
 		json_end(call, json_with("added", call->arg));
 		return EXIT_OK;
 	}
-	show_sentence("%s can reach %s.node.weft on every port that its firewall allows",
-		      host.scopes, call->arg);
-	name_losers(entries_find(rows.config, &host), &host);
+	show_sentence("%s%s%s %s reach %s.node.weft on every port that its firewall allows",
+		      host.scopes, *host.scopes && call->node ? " and " : "", call->node ?: "",
+		      waits ? "will then" : "can", call->arg);
+	name_losers(old, &host);
+	name_lost_guests(&rows, old, &host);
 	access_note_empty_networks(call, &host);
 	return EXIT_OK;
 }
@@ -92,6 +125,7 @@ static enum exit_status add_exit(const struct call *call)
 	struct access_entry exit = { ACCESS_EXIT };
 	const Weft__Local__Status *status;
 	struct rows rows;
+	bool waits;
 
 	if (call->args[1] && (!call->args[2] || strcmp(call->args[1], "via") != 0))
 		die(call, EXIT_USAGE, "usage: weftctl route add default via NODES --network NAME");
@@ -100,6 +134,7 @@ static enum exit_status add_exit(const struct call *call)
 	if (call->args[1])
 		access_read_nodes(call, &rows, call->args[2], &exit);
 	access_add(call, &exit);
+	waits = access_agree_advise(call, &rows, &exit);
 	if (call->json) {
 		json_end(call, json_with("added", call->arg));
 		return EXIT_OK;
@@ -107,8 +142,10 @@ static enum exit_status add_exit(const struct call *call)
 	status = client_ask_status(call, WITH_CONTAINERS);
 	for (size_t i = 0; i < status->n_routes; i++)
 		if (strcmp(status->routes[i]->prefix, "default") == 0)
-			show_sentence("%s now reaches the internet through %s", exit.scopes,
-				      status->routes[i]->gateways[0]->node);
+			show_sentence(
+				"%s %s the internet through %s, and no longer its own LAN or host",
+				exit.scopes, waits ? "will then reach" : "now reaches",
+				status->routes[i]->gateways[0]->node);
 	access_note_front(call, &rows, &exit);
 	if (*status->unrouted)
 		access_note_unrouted(status->unrouted);
@@ -120,7 +157,10 @@ static enum exit_status run_add(const struct call *call)
 {
 	struct access_entry route;
 	struct rows rows;
+	bool waits;
 
+	if (call->node && (names_internet(call) || !names_host(call)))
+		die(call, EXIT_USAGE, "--node goes only with 'route add NODE'");
 	if (names_internet(call))
 		return add_exit(call);
 	if (names_host(call))
@@ -134,11 +174,13 @@ static enum exit_status run_add(const struct call *call)
 	if (route.route.prefix.ip.len == 16 && !*client_ask_status(call, 0)->range6)
 		die(call, EXIT_FAILED, "pods have no IPv6 here: set WEFT_FAMILIES=v4,v6 first");
 	access_add(call, &route);
+	waits = access_agree_advise(call, &rows, &route);
 	if (call->json) {
 		json_end(call, json_with("added", call->arg));
 		return EXIT_OK;
 	}
-	show_sentence("%s is open to %s through %s", call->arg, route.scopes, call->args[2]);
+	show_sentence("%s %s open to %s through %s", call->arg, waits ? "will then be" : "is",
+		      route.scopes, call->args[2]);
 	name_losers(entries_find(rows.config, &route), &route);
 	advise_clients(call, rows.config, &route);
 	access_note_empty_networks(call, &route);
@@ -148,23 +190,26 @@ static enum exit_status run_add(const struct call *call)
 const struct verb verb_route_add = {
 	.name = "route add",
 	.arg = "NODE|PREFIX [via NODES]",
-	.options = { "network", "namespace" },
+	.options = { "network", "namespace", "node" },
 	.summary = "give containers a way to a host, a LAN or an exit",
-	.help = "'route add NODE' opens the services of that host, such as SSH, which containers\n"
-		"on other nodes and clients cannot otherwise reach.\n\n"
+	.help = "'route add NODE' opens the services and host ports of that host, such as SSH,\n"
+		"which other nodes, their containers and clients cannot otherwise reach.\n\n"
 		"'route add PREFIX via NODES' routes traffic for PREFIX through a gateway node.\n"
 		"NODES is a comma-separated list of up to four gateways, and the first one that\n"
 		"responds is used. The gateway masquerades the traffic, so hosts on the LAN see\n"
 		"the gateway's own address.\n\n"
 		"'route add default via NODES' adds an exit: all traffic for the internet leaves\n"
 		"from that node, or not at all, unless a Docker bridge has the container's\n"
-		"default route. Exits and published ports share their NODES.\n\n"
-		"Run this on a manager. Use at least one of the options below to say who may use\n"
-		"the route. Both accept a comma-separated list. An existing route for the same\n"
-		"host or prefix is replaced, but an exit keeps the networks that it has.\n\n"
+		"default route. The containers then need a route for their own host and its LAN\n"
+		"too. Exits and published ports share their NODES.\n\n"
+		"Run this on a manager. If it opens another node, run 'weftctl agree' there.\n\n"
+		"Use at least one of the options below to say who may use the route. Each accepts\n"
+		"a comma-separated list. An existing route for the same host or prefix is\n"
+		"replaced, but an exit keeps the networks that it has.\n\n"
 		"Options:\n"
 		"  --network NAME  Allow the containers and clients of this network.\n"
-		"  --namespace NS  Allow the pods of this Kubernetes namespace.\n",
+		"  --namespace NS  Allow the pods of this Kubernetes namespace.\n"
+		"  --node NODE     With 'route add NODE', allow the programs of this other host.\n",
 	.run = run_add,
 };
 
@@ -182,8 +227,11 @@ static void add_host_row(struct table *table, const Weft__Local__OpenHost *host)
 {
 	print_table_cell(table, "TO", "%s", host->node);
 	print_table_cell(table, "VIA", "-");
-	print_table_cell(table, "FOR", "%s", host->scopes);
-	print_table_cell(table, "STATE", "the host is open");
+	print_table_cell(table, "FOR", "%s%s%s%s", host->scopes,
+			 *host->scopes && *host->guests ? " and " : "",
+			 *host->guests ? "the host " : "", host->guests);
+	print_table_cell(table, "STATE", "%s", host->waits ? "waiting" : "the host is open")
+		->colour = host->waits ? SHOW_BAD : SHOW_PLAIN;
 }
 
 static enum exit_status run_list(const struct call *call)
@@ -214,10 +262,11 @@ const struct verb verb_route_list = {
 	.name = "route list",
 	.summary = "list the routes and their gateways",
 	.help = "Shows each route, its gateways (VIA) and who may use it (FOR). A gateway is\n"
-		"marked \"down\" if it does not respond, and \"left\" if it is no longer in the\n"
-		"cluster. Every node chooses a gateway independently, and STATE shows the one\n"
-		"that this node uses. In Kubernetes, the list ends with the Nodes that this node\n"
-		"reaches at their own addresses through the tunnel.\n",
+		"marked \"down\" if it does not respond, \"left\" if it is no longer in the\n"
+		"cluster, and \"waiting\" if its root has yet to run 'weftctl agree'. Every node\n"
+		"chooses a gateway independently, and STATE shows the one that this node uses. In\n"
+		"Kubernetes, the list ends with the Nodes that this node reaches at their own\n"
+		"addresses through the tunnel.\n",
 	.run = run_list,
 };
 

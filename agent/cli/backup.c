@@ -55,27 +55,30 @@ const struct verb verb_ledger_save = {
 	.run = run_save,
 };
 
+static bool is_new_machine(const struct call *call)
+{
+	struct enrolment e;
+	bool has_key = enrol_begin(call, &e, call->arena);
+
+	options_done(&e.options);
+	return !has_key;
+}
+
 static enum exit_status run_restore(const struct call *call)
 {
 	struct bytes file = cli_read_file(call, WEFT_LEDGER_MAX);
 	struct feed whole = ledger_decode(call, file, call->arg);
 	Weft__Local__Restore restore = WEFT__LOCAL__RESTORE__INIT;
-	struct enrolment e;
 
-	if (!client_poll_status(call, 0, CLIENT_SHOW_MS).status) {
-		/* No agent answers. If this machine has no identity key either, it is new, and the
-		 * backup does not list it as a manager who may write the ledger. It therefore
-		 * creates a new cluster from the backup, as `weftctl recover` does. */
-		if (!enrol_begin(call, &e, call->arena))
-			return recover_from(call, &e, file, NULL);
-		options_done(&e.options);
-	}
+	if (!client_poll_status(call, 0, CLIENT_SHOW_MS).status && is_new_machine(call))
+		die(call, EXIT_FAILED,
+		    "this machine is in no cluster\n  next: run 'weftctl recover %s'", call->arg);
 	restore.file = (ProtobufCBinaryData){ file.len, (uint8_t *)(uintptr_t)file.data };
 	restore.force = call->force;
 	client_ask(call, REQUEST(RESTORE, .restore = &restore), CLIENT_ROTATE_MS);
 	ledger_print_access(
-		whole.rows.config,
-		"The backup contains the following. Remove any that you no longer want:");
+		call, whole.rows.config, &whole.rows, NULL,
+		"The backup contains what these commands add. Remove any that you no longer want:");
 	return print_version(call, whole.up_to, "restored");
 }
 
@@ -83,18 +86,12 @@ const struct verb verb_ledger_restore = {
 	.name = "ledger restore",
 	.arg = "FILE",
 	.options = { "force" },
-	.summary = "restore the ledger from a backup",
-	.help = "If the only manager is lost, and you have a backup of its /etc/weft and\n"
-		"/var/lib/weft, you do not need this command. Install Weft on a new machine, put\n"
-		"both directories back, and run 'systemctl restart weftd'. Nothing is lost, and\n"
-		"'weftctl status' there says how the other nodes find it.\n\n"
-		"Without such a backup, run 'weftctl ledger save FILE' on any remaining node, and\n"
-		"this command on a new machine. FILE may be \"-\" for standard input. The machine\n"
-		"becomes the manager, and prints a command to run on the other nodes. Policies,\n"
-		"settings, routes and multicast networks are kept, but WireGuard clients are not.\n"
-		"If the manager was stolen, use 'weftctl recover' instead.\n\n"
-		"On a manager that has lost its ledger, the command first checks with the other\n"
-		"nodes, and never replaces a newer ledger that one of them has.\n\n"
+	.summary = "write a lost ledger back in place",
+	.help = "Gives the ledger back to a manager that has lost it, or to etcd or Kubernetes.\n"
+		"FILE comes from 'weftctl ledger save', and may be \"-\" for standard input. The\n"
+		"command first checks with the other nodes, and never replaces a newer ledger\n"
+		"that one of them has.\n\n"
+		"If the manager's machine itself is gone, see 'weftctl help recover'.\n\n"
 		"Options:\n"
 		"  --force  Continue even if some nodes do not answer. If one of them has a newer\n"
 		"           ledger, the same address can be assigned twice.\n",

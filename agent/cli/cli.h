@@ -78,7 +78,7 @@ struct call {
 	unsigned wait_s, since_s; /* --wait and --since; since_s is UINT_MAX if not given */
 	unsigned ttl_s;           /* a join token's lifetime, or TTL_FOREVER */
 	bool help, version, json, yes, manager, all, pods, verbose, pod_names, force, watch;
-	bool fix, prune, file, qr, exit;
+	bool fix, prune, file, qr, exit, lost, withdraw;
 	struct outcome_text {
 		bool json_is_due; /* the user has asked for JSON, and none is printed yet */
 		const char *code; /* the last failure's error code for -o json, such as "usage" */
@@ -142,6 +142,7 @@ struct verb {
 	X(route_add) \
 	X(route_list) \
 	X(route_remove, .destroys = true) \
+	X(agree) \
 	X(multicast_on) \
 	X(multicast_off, .destroys = true) \
 	X(multicast_list) \
@@ -325,8 +326,12 @@ struct feed ledger_decode(const struct call *call, struct bytes file, const char
 struct rows ledger_fetch(const struct call *call);
 /* Sends a command to the leader, and waits until the local copy of the ledger shows the change. */
 void ledger_send(const struct call *call, const struct command *command);
-/* Lists the ledger's access entries on standard error, if there are any. */
-void ledger_print_access(const struct ledger_config *config, const char *heading);
+/* Sends root's agreement to an entry, or its withdrawal, to the local agent. */
+void ledger_agree(const struct call *call, const struct access_entry *entry, bool withdraws);
+/* Prints the commands that would add these entries, if there are any, on standard error. `rows`
+ * names the nodes, except for `gone`, which may be NULL. */
+void ledger_print_access(const struct call *call, const struct ledger_config *config,
+			 const struct rows *rows, const struct uid *gone, const char *heading);
 
 /* ---- access.c: helpers for the commands on access entries. They exit on failure. */
 
@@ -348,11 +353,22 @@ const char *access_gateways_text(struct arena *arena, const Weft__Local__Route *
 void access_note_front(const struct call *call, const struct rows *before,
 		       const struct access_entry *added);
 void access_note_unrouted(const char *containers);
+/* If the entry is an offer of this node, root's command is also its agreement. */
 void access_add(const struct call *call, const struct access_entry *entry);
 void access_remove(const struct call *call, const struct access_entry *entry);
 /* Formats a route's prefix for the AllowedIPs line of a client's configuration. */
 const char *access_allowed_ips(struct arena *arena, struct ip_prefix route);
 void access_print_status(struct arena *arena, const Weft__Local__Status *status);
+
+/* ---- access_agree.c: offers that wait for a node's root */
+
+/* Whether the status lists the entry as waiting for this node, or for any if `node` is NULL. */
+bool access_agree_waits(const Weft__Local__Status *status, const struct access_entry *entry,
+			const char *node);
+/* Prints the line to run on each other node that must agree to an entry that was just added.
+ * Returns true if the first node is among them, so that the entry does not work yet. */
+bool access_agree_advise(const struct call *call, const struct rows *before,
+			 const struct access_entry *added);
 
 /* ---- policy_edit.c: reading network policies from a file */
 

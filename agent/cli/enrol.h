@@ -73,13 +73,6 @@ enum exit_status join_cluster(const struct call *call, struct enrolment *e,
 void join_again_at(const struct call *call, struct enrolment *e, const struct peer_name *member,
 		   bool is_vouched_for);
 
-/* ---- recover.c: rebuilding a cluster whose managers were lost or stolen */
-
-/* Creates a cluster from a saved ledger. `address` is where the other nodes can reach this one. On
- * a new machine it is NULL, and the address is detected. */
-enum exit_status recover_from(const struct call *call, struct enrolment *e, struct bytes saved,
-			      const char *address);
-
 /* ---- token.c: creating, reading and printing join tokens */
 
 /* Reads a join token. `word` is the token itself, the name of a file that contains it, or "-" for

@@ -117,6 +117,8 @@ void dispatch_local_request(struct core *core, const struct request *request)
 		return admin_move(&core->leader, request->client, &request->leader);
 	case REQUEST_COMMAND:
 		return admin_request(&core->leader, request->client, request->command);
+	case REQUEST_AGREE:
+		return agreements_requested(&core->access, request);
 	case REQUEST_READY:
 		return report_ready(&core->status, request->client);
 	case REQUEST_K8S:
@@ -146,6 +148,7 @@ void dispatch_local_client_gone(struct core *core, uint32_t client)
 		admin_end(&core->leader);
 	if (core->leader.force.client == client)
 		core->leader.force.client = 0;
+	agreements_client_gone(&core->access, client);
 	pod_requests_client_gone(&core->pod, client);
 	pod_gc_client_gone(&core->pod, client);
 	enforce_load_client_gone(&core->policy, client);

@@ -33,6 +33,8 @@ static void on_complete_record(const struct core *core, struct member_body *body
 	body->faults = core->route.faults.announced;
 	relay_complete_record(&core->route, body);
 	nodes_complete_record(&core->access, body);
+	body->n_waiting = core->access.agreements.n_waiting;
+	body->waiting = core->access.agreements.waiting;
 }
 
 static void on_send_ledger(struct core *core, struct conn *conn)

@@ -44,9 +44,10 @@ enum {
 /* The files to remove, in order. The identity file, which holds the node's key, comes first, so
  * that even an interrupted reset cannot leave the node able to use its old identity. */
 static const char *const state_files[] = {
-	"identity",    "node.log",      "leader.log",   "policy.log",        "cache",
-	"kube-secret", "ledger-backup", "advertised",   "services",          "host-ip",
-	"api-port",    "flows",         ADMISSION_FILE, ADMISSION_NEXT_FILE, "holders.log"
+	"identity",     "node.log",          "leader.log",    "policy.log",
+	"cache",        "kube-secret",       "ledger-backup", "advertised",
+	"services",     "host-ip",           "api-port",      "flows",
+	ADMISSION_FILE, ADMISSION_NEXT_FILE, "holders.log",   "agreed.log"
 };
 /* The last of these stays after a failure, for the next reset. */
 static const char *const run_files[] = {

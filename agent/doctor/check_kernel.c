@@ -13,6 +13,7 @@
 
 #include "base/firewall_hint.h"
 #include "doctor/private.h"
+#include "doctor/watch.h"
 #include "io/firewall/firewall.h"
 #include "io/netlink/netlink.h"
 #include "weft/net.h"
@@ -389,6 +390,9 @@ static long long read_statistic(struct doctor_ctx *ctx, const char *file, const 
 	return sum;
 }
 
+/* A visitor that holds more than this part of a nearly full table is shut out. */
+enum { FLOOD_SHARE = 4 };
+
 static bool is_nearly_full(long long used, long long max)
 {
 	return max > 0 && used * 100 > max * FULL_PERCENT;
@@ -409,8 +413,11 @@ const char *check_conntrack(struct doctor_ctx *ctx)
 
 	if (used < 0 || max < 0)
 		return doctor_unseen(ctx, "connection tracking is not active yet");
-	if (ctx->watch && is_full(used, max))
-		conntrack_top_users(ctx->range, ctx->options.config.v6_prefix, ctx->result.users);
+	if (ctx->watch && (ctx->watch->view.has_visitors ? is_nearly_full : is_full)(used, max))
+		conntrack_top_users(ctx->range, ctx->watch->view.prefix6, ctx->result.users,
+				    &ctx->result.visitor);
+	if (ctx->result.visitor.entries > max / FLOOD_SHARE)
+		*doctor_add(ctx) = (struct finding){ .code = FAULT_FLOOD, .fact = "" };
 	if (is_nearly_full(used, max) && !doctor_add_own(ctx, FAULT_CONNTRACK))
 		*doctor_add(ctx) = (struct finding){
 			.fact = FMT("conntrack holds %lld of %lld connections", used, max),

@@ -7,11 +7,15 @@ const ofClient = ({ name, address, node, networks }) =>
 
 function ofRoute({ prefix, scopes, gateways, through }) {
   const dead = gateways.filter(({ down }) => down).map(({ node }) => `; ${node} is unavailable`);
-  const state = (through ? `through ${through}` : "no gateway") + dead.join("");
-  return { kind: "route", what: prefix, scopes, state, bad: dead.length > 0 };
+  const waiting = gateways.filter(({ waits }) => waits).map(({ node }) => `; waiting for ${node}`);
+  const remarks = [...dead, ...waiting].join("");
+  const state = (through ? `through ${through}` : "no gateway") + remarks;
+  return { kind: "route", what: prefix, scopes, state, bad: remarks !== "" };
 }
 
-const ofHost = ({ node, scopes }) => ({ kind: "route", what: node, scopes, state: "the host" });
+const ofHost = ({ node, scopes, guests, waits }) => (
+  { kind: "route", what: node, scopes: [scopes, guests].filter(Boolean).join(","),
+    state: waits ? `waiting for ${node}` : "the host", bad: waits });
 
 const ofMulticast = ({ scope, groups }) =>
   (groups.length ? groups : [{ address: "no group", listeners: 0 }]).map(group => (

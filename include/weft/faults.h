@@ -185,7 +185,7 @@ enum fault_level {
 	X(FAULT_LEADER_MISSING, "leader-missing", IS_ABSENCE, "the leader {node} is missing", \
 	  NO_NEW_BLOCKS, \
 	  "start its machine or its agent. If it is gone for good, run 'weftctl leader move " \
-	  "--force' on another manager, or else see 'weftctl help ledger restore'", \
+	  "--force' on another manager, or else see 'weftctl help recover'", \
 	  "another node should take over automatically. If the cluster has control-plane Nodes, " \
 	  "only they are eligible. Check with 'kubectl -n {ns} get nodes,lease,pods -o wide'") \
 	X(FAULT_SILENT, "silent", IS_ABSENCE, "{node} does not answer", \
@@ -370,7 +370,17 @@ enum fault_level {
 	  "the pods of the two cannot reach each other", \
 	  "if the cluster was recovered without {node}, stop weftd there, run 'weftd " \
 	  "--reset=force', and join again. Otherwise run 'weftctl forget {peer}'", \
-	  "remove one of the two clusters")
+	  "remove one of the two clusters") \
+	X(FAULT_WAITING, "waiting", IS_NODE, "{detail} is waiting for the agreement of {node}", \
+	  "that node opens only what its own root has agreed to", \
+	  "run 'weftctl agree' on {node}. If you did not ask for this, a manager may be stolen: " \
+	  "see docs/SECURITY.md", \
+	  "run 'weftctl agree' on {node}, which joined before the cluster moved to Kubernetes") \
+	X(FAULT_FLOOD, "flood", IS_WARNING, \
+	  "{node} has shut out {detail}, which was filling its conntrack table", \
+	  "that source reaches no published port for ten minutes", \
+	  "if it is a proxy of yours, raise net.netfilter.nf_conntrack_max. Otherwise you can " \
+	  "block it in your provider's firewall")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

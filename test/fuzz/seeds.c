@@ -210,6 +210,7 @@ static void records(struct prng *prng)
 		{ "object", STORE_POLICY, RECORD_OBJECT },
 		{ "wg", STORE_WG, RECORD_WG },
 		{ "holders", STORE_HOLDERS, RECORD_HOLDERS },
+		{ "agreed", STORE_AGREED, RECORD_AGREED },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(kinds); i++) {
@@ -219,6 +220,7 @@ static void records(struct prng *prng)
 		struct object object = { OBJECT_NAMESPACE, "", "a" };
 		struct host_port port = { ip_from4(1), 6, 80, 8080 };
 		struct held_address held = { 1, 2 };
+		struct clause clause = { { 1 } };
 		uint8_t file = (uint8_t)(kinds[i].file + (kinds[i].file >= STORE_WG ? 4 : 0));
 		struct arena arena;
 		char name[64];
@@ -235,6 +237,8 @@ static void records(struct prng *prng)
 			record.object = &object;
 		} else if (kinds[i].type == RECORD_HOLDERS) {
 			record.holders = (struct record_holders){ 1, &held };
+		} else if (kinds[i].type == RECORD_AGREED) {
+			record.agreed = (struct record_agreed){ { { 1 } }, 2, "shop", 1, &clause };
 		} else if (store_is_in_run(kinds[i].file) && kinds[i].type != RECORD_CHECKPOINT &&
 			   kinds[i].type != RECORD_WG) {
 			strcpy(record.pod.container_id, "0123abcd");

@@ -5,6 +5,7 @@
 
 #include "api.h"
 #include "checker.h"
+#include "core/private.h"
 #include "leader_faults.h"
 #include "owner.h"
 #include "rights.h"
@@ -120,6 +121,8 @@ void access_toggle_host(struct world *world, struct node *node, const struct ste
 	uint32_t value = step->value;
 
 	strcpy(host.scopes, take_scopes(&value));
+	if (step->other != step->node)
+		host.host = (struct access_host){ 1, { world->nodes[step->other].uid } };
 	toggle_entry(world, node, host);
 }
 
@@ -186,6 +189,43 @@ void access_change_node_address(struct world *world, struct node *node, const st
 	};
 
 	world->api->nodes[node->index].own_ip = addresses[step->value % ADDRESS_COUNT];
+}
+
+static bool has_agreed(const struct node *node, const struct access_entry *offer)
+{
+	const struct agreements *all = &node->core->access.agreements;
+	struct clause clauses[ENTRY_CLAUSES_MAX];
+	size_t n = entries_list_clauses(offer, clauses), n_found = 0;
+
+	for (size_t i = 0; i < n; i++)
+		for (size_t k = 0; k < all->n; k++)
+			n_found += memcmp(&clauses[i], &all->clauses[k], sizeof(*clauses)) == 0;
+	return n_found == n;
+}
+
+/* The node's root agrees to one offer each time, without the refused network. */
+static void agree_to_next(struct world *world, struct node *node)
+{
+	struct command command = { .op = COMMAND_ACCESS };
+	struct access_entry *offer = &command.access.entry;
+	struct request request = { .type = REQUEST_AGREE, .command = &command };
+
+	FOR_EACH_ENTRY (entry, &node->core->node.view.config) {
+		const char *refused = strstr(entry->scopes, REFUSED_NETWORK);
+
+		if (node->core->node.settings.k8s || !entries_is_offer_of(entry, &node->uid) ||
+		    (refused && entry->kind == ACCESS_CLIENT))
+			continue;
+		*offer = *entry;
+		if (refused)
+			offer->scopes[refused - entry->scopes] = '\0';
+		if (refused && refused[strlen(REFUSED_NETWORK)])
+			strcat(offer->scopes, refused + strlen(REFUSED_NETWORK ","));
+		if (!has_agreed(node, offer))
+			return node_feed(world, node,
+					 &(struct event){ .type = EVENT_REQUEST,
+							  .request = &request });
+	}
 }
 
 void access_remove_all(struct world *world)
@@ -286,7 +326,7 @@ static void report_host(struct world *world, struct node *node)
 		if (home_lan_has(node, address))
 			sum += report.shadowed[report.n_shadowed++] = address;
 	}
-	if (front->is_listed && (front->is_undecided || front->n_open < count_ranges(front)))
+	if (front->opens_ports && (front->is_undecided || front->n_open < count_ranges(front)))
 		news.in_use = &in_use;
 	if (sum == node->kernel.shadowed && !news.in_use)
 		return;
@@ -302,6 +342,8 @@ void access_poll(struct world *world)
 			report_host(world, node);
 		if (newest_config(world)->n_access == 0)
 			continue;
+		if (node_is_awake(world, node))
+			agree_to_next(world, node);
 		if (world->now_ms % QUERY_MS < POLL_MS)
 			answer_query(world, node);
 		access_check_node(world, node);

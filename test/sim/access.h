@@ -12,7 +12,8 @@
  *       to Nodes that follow from the ledger and the running pods
  *   A5  at each step, an agent opens only what its own copy of the ledger lists, only through the
  *       nodes that the entry names, and only to addresses whose pods have had the right. It knows
- *       what the internet is, and routes no address to two Nodes.
+ *       what the internet is, and routes no address to two Nodes. It offers nothing to a network
+ *       that its root has refused.
  */
 #include "node.h"
 #include "plan.h"

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "access.h"
+#include "base/xalloc.h"
 #include "core/private.h"
 #include "inspect.h"
 #include "reach.h"
@@ -265,10 +266,12 @@ static const char *judge_client_routes(const struct trial *trial, const struct a
 
 	FOR_EACH_ENTRY (entry, trial->config) {
 		const struct node *host = node_by_uid(trial->world, &entry->nodes[0]);
+		bool may_wait = !trial->is_calm && access_has_node(entry, &trial->node->uid);
 
-		if (!(rights & rights_to_use(entry)))
+		if (!(rights & rights_granted_by(trial->node, entry)))
 			continue;
-		if (entry->kind == ACCESS_ROUTE && !client_reaches(want, entry->route.prefix))
+		if (entry->kind == ACCESS_ROUTE && !may_wait &&
+		    !client_reaches(want, entry->route.prefix))
 			return "keeps a client from a route";
 		if (entry->kind == ACCESS_HOST && trial->is_calm && host &&
 		    host->kernel.overlay_ip &&
@@ -283,13 +286,14 @@ static const char *judge_client(const struct trial *trial, const struct access_e
 {
 	const struct want_client *want = wanted_client(trial->node, client);
 	enum extent extent = trial->world->climate.shared ? ALL_NODES : NOBODY;
+	bool has_exit = client->client.has_exit &&
+			rights_granted_by(trial->node, client) == rights_to_use(client);
 
 	if (trial->is_calm && !is_connected(trial->node, client))
 		return "lacks a client";
 	if (!want)
 		return NULL;
-	if (want->has_exit != client->client.has_exit ||
-	    (want->has_exit && !trial->want->front.is_used))
+	if (want->has_exit ? !has_exit || !trial->want->front.is_used : has_exit && trial->is_calm)
 		return "is wrong about a client's exit";
 	return judge_client_routes(trial, client, want)
 		       ?: judge_list(trial, want->pods, rights_to_use(client), extent,
@@ -298,10 +302,31 @@ static const char *judge_client(const struct trial *trial, const struct access_e
 				     "the DNS servers of its clients");
 }
 
+/* Until a guest's return is known, its former address may stay listed. */
 static const char *judge_host(const struct trial *trial, const struct access_entry *host)
 {
-	return judge_list(trial, trial->want->open_to, rights_to_use(host), ALL_NODES,
-			  "the pods that may enter its host");
+	const struct node *guest =
+		host->host.n_guests ? node_by_uid(trial->world, host->host.guests) : NULL;
+	struct address_list all = trial->want->open_to;
+	uint32_t *pods = xcalloc(all.n + 1, sizeof(*pods));
+	const char *flaw = NULL;
+	size_t n = 0;
+
+	for (size_t i = 0; i < all.n; i++)
+		if (all.items[i] % BLOCK_ADDRESSES != 1)
+			pods[n++] = all.items[i];
+		else if (!host->host.n_guests || (trial->is_calm && guest && guest->core &&
+						  all.items[i] != guest->kernel.overlay_ip))
+			flaw = "opens its host to a node that is no guest";
+	if (trial->is_calm && guest && guest->core && guest->kernel.overlay_ip &&
+	    !address_list_has(all, guest->kernel.overlay_ip))
+		flaw = "keeps a guest from its host";
+	flaw = flaw
+		       ?: judge_list(trial, (struct address_list){ n, pods },
+				     rights_granted_by(trial->node, host), ALL_NODES,
+				     "the pods that may enter its host");
+	free(pods);
+	return flaw;
 }
 
 /* ---- routes and the front node */
@@ -355,7 +380,7 @@ static const char *judge_route(const struct trial *trial, const struct access_en
 	if ((is_gateway || probes_tell(trial, gateway)) &&
 	    !uses_gateway(trial->node, &want->gateway, gateway))
 		return "does not use the first gateway that responds";
-	return judge_list(trial, want->pods, rights_to_use(route),
+	return judge_list(trial, want->pods, rights_granted_by(trial->node, route),
 			  is_gateway ? ALL_NODES : THIS_NODE, "the users of a route");
 }
 
@@ -375,17 +400,30 @@ static const char *judge_front(const struct trial *trial, const struct access_en
 	return NULL;
 }
 
+/* The agent remembers an exit for longer than a ledger that has gone back. */
+static const char *judge_confined(const struct trial *trial, uint32_t rights)
+{
+	FOR_EACH_RESIDENT (it, trial->census) {
+		if (trial->is_calm && it->id && it->node == trial->node && !it->is_doubtful &&
+		    address_list_has(trial->want->exit.pods, it->ip) != !!(it->rights & rights))
+			return "is wrong about which pods its exit confines";
+	}
+	return NULL;
+}
+
 /* A pod stays among the senders while there is no front node, or it would leave by its own host. */
-static const char *judge_exit(const struct trial *trial, uint32_t rights)
+static const char *judge_exit(const struct trial *trial, const struct access_entry *exit)
 {
 	const struct want_front *want = &trial->want->front;
+	uint32_t rights = rights_to_use(exit);
 
 	return judge_list(trial, want->senders, rights,
 			  want->node.state == GATEWAY_HERE ? NOBODY : THIS_NODE,
 			  "the pods that it sends to the exit")
-		       ?: judge_list(trial, want->leavers, rights,
+		       ?: judge_list(trial, want->leavers, rights_granted_by(trial->node, exit),
 				     want->is_listed ? ALL_NODES : NOBODY,
-				     "the pods that it lets out");
+				     "the pods that it lets out")
+		       ?: judge_confined(trial, rights);
 }
 
 /* ---- published ports */
@@ -585,7 +623,7 @@ static const char *judge_entry(const struct trial *trial, const struct access_en
 		return is_ours ? judge_host(trial, entry) : NULL;
 	case ACCESS_EXIT:
 		tally->has_exit = true;
-		return judge_front(trial, entry) ?: judge_exit(trial, rights_to_use(entry));
+		return judge_front(trial, entry) ?: judge_exit(trial, entry);
 	case ACCESS_PORTS:
 		tally->n_publications++;
 		return judge_front(trial, entry) ?: judge_ports(trial, entry);
@@ -613,7 +651,7 @@ static const char *judge_leftovers(const struct trial *trial, const struct tally
 	if (!tally->has_exit && !tally->n_publications &&
 	    (want->front.has_entries || want->front.is_listed))
 		return "keeps a front node that nothing needs";
-	return tally->has_exit ? NULL : judge_exit(trial, 0);
+	return tally->has_exit ? NULL : judge_exit(trial, &(struct access_entry){ ACCESS_EXIT });
 }
 
 static const char *judge_node(const struct trial *trial)

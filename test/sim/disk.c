@@ -54,6 +54,7 @@ static const char *file_name(enum store_file file)
 		[STORE_NODE] = "node.log",        [STORE_LEADER] = "leader.log",
 		[STORE_PODS] = "/run's pods.log", [STORE_POLICY] = "policy.log",
 		[STORE_WG] = "/run's wg.log",     [STORE_HOLDERS] = "holders.log",
+		[STORE_AGREED] = "agreed.log",
 	};
 
 	return names[file];

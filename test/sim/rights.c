@@ -33,6 +33,13 @@ uint32_t rights_to_use(const struct access_entry *entry)
 	return scopes_in(entry->scopes);
 }
 
+uint32_t rights_granted_by(const struct node *node, const struct access_entry *entry)
+{
+	bool is_asked = !node->core->node.settings.k8s && access_has_node(entry, &node->uid);
+
+	return rights_to_use(entry) & ~(is_asked ? scopes_in(REFUSED_NETWORK) : 0);
+}
+
 uint32_t rights_to_be_visited(const struct access_entry *ports)
 {
 	for (size_t i = 0; i < RIGHTS_TARGETS; i++)

@@ -16,6 +16,10 @@ extern const char *const rights_targets[RIGHTS_TARGETS];
 #define RIGHT_TO_SERVE_DNS (UINT32_C(1) << 7) /* for the clients of namespaces */
 /* To use a route, an exit or an open host, or to be reached by a client. */
 uint32_t rights_to_use(const struct access_entry *entry);
+/* The part of them that this node grants. In a world without Kubernetes, no root ever agrees to an
+ * offer for REFUSED_NETWORK. */
+#define REFUSED_NETWORK "blog"
+uint32_t rights_granted_by(const struct node *node, const struct access_entry *entry);
 uint32_t rights_to_be_visited(const struct access_entry *ports);
 
 /* One interface of a pod, or a client. */

@@ -33,6 +33,8 @@ void access_done(struct access_ctx *ctx)
 	arena_done(&ctx->arena);
 	arena_done(&ctx->previous);
 	free(ctx->claims.open);
+	free(ctx->agreements.clauses);
+	free(ctx->sightings.items);
 	free(ctx->unheard.items);
 	free(ctx->report);
 	free(ctx->gateways);
@@ -59,20 +61,21 @@ static bool may_work(const struct access_ctx *ctx)
 	return ctx->route->forwarding.peers_known && !ctx->settings->gossip_only;
 }
 
-static bool has_work(const struct access_ctx *ctx)
-{
-	return may_work(ctx) && (ctx->view->config.n_access > 0 || !ctx->is_idle);
-}
-
 /* The routes to Nodes, which need no entry, depend on no pod. */
 static bool follows_pods(const struct access_ctx *ctx)
 {
-	return ctx->view->config.n_access > 0;
+	return ctx->view->config.n_access > 0 || *ctx->agreements.record.exit_scopes;
+}
+
+static bool has_work(const struct access_ctx *ctx)
+{
+	return may_work(ctx) && (follows_pods(ctx) || !ctx->is_idle);
 }
 
 static bool has_local_change(const struct access_ctx *ctx)
 {
 	return ctx->want.serial == 0 || ctx->config_version != ctx->view->config.changed ||
+	       ctx->agreements.has_changed ||
 	       (follows_pods(ctx) && ctx->local_version != names_local_version(ctx->policy));
 }
 
@@ -93,7 +96,7 @@ static void list_gateways(struct access_ctx *ctx)
 		all[want->n_gateways++] = ctx->nodes.want.items[i];
 }
 
-static void build_want(struct access_ctx *ctx, bool is_complete)
+static void swap_arenas(struct access_ctx *ctx)
 {
 	struct arena unused = ctx->previous;
 
@@ -102,6 +105,26 @@ static void build_want(struct access_ctx *ctx, bool is_complete)
 	ctx->previous = ctx->arena;
 	ctx->arena = unused;
 	arena_reset(&ctx->arena);
+}
+
+/* Until the ledger is known, only the pods with an exit need us. */
+static void build_early_want(struct access_ctx *ctx)
+{
+	bool is_current = ctx->want.exit.is_used &&
+			  ctx->local_version == names_local_version(ctx->policy);
+
+	if (is_current || ctx->want.serial > 0 || ctx->settings->gossip_only ||
+	    !*ctx->agreements.record.exit_scopes)
+		return;
+	swap_arenas(ctx);
+	exit_want(ctx);
+	ctx->local_version = names_local_version(ctx->policy);
+}
+
+static void build_want(struct access_ctx *ctx, bool is_complete)
+{
+	swap_arenas(ctx);
+	agreements_follow(ctx);
 	ctx->config_version = ctx->view->config.changed;
 	ctx->want = (struct want_access){
 		.serial = ctx->want.serial + 1,
@@ -120,6 +143,8 @@ static void build_want(struct access_ctx *ctx, bool is_complete)
 	front_want(ctx);
 	ports_want(ctx);
 	claims_want(ctx);
+	floods_want(ctx);
+	exit_want(ctx);
 	listed_end(ctx);
 	list_gateways(ctx);
 	ctx->local_version = names_local_version(ctx->policy);
@@ -137,11 +162,11 @@ static struct instant remote_change_due(const struct access_ctx *ctx)
 /* Rebuilds ctx->want, the desired kernel configuration, if its inputs have changed. A change to the
  * ledger or to a local pod is applied at once, so that a new pod has its routes before its first
  * packet. Changes to other nodes' pods are batched for up to 100 ms (ACCESS_PAUSE_MS). */
-void access_run(struct access_ctx *ctx)
+static void follow_inputs(struct access_ctx *ctx)
 {
 	const struct pods *pods = &ctx->ipam->pods;
 	const struct want_nodes *nodes = &ctx->nodes.want;
-	bool has_new_nodes = may_work(ctx) && nodes_run(ctx), has_new_front, is_complete;
+	bool has_new_nodes = nodes_run(ctx), has_new_front, is_complete;
 
 	if (!has_work(ctx) && !has_new_nodes)
 		return;
@@ -153,14 +178,25 @@ void access_run(struct access_ctx *ctx)
 	multicast_run(ctx);
 	has_new_front = front_run(ctx);
 	if (routes_run(ctx) || has_new_nodes || has_new_front || ports_run(ctx) ||
-	    ctx->claims.has_changed || ctx->has_found_pods || has_local_change(ctx) ||
-	    is_complete != ctx->want.is_complete || ctx->want.api_port != ctx->settings->api_port ||
+	    floods_run(ctx) || ctx->claims.has_changed || ctx->has_found_pods ||
+	    has_local_change(ctx) || is_complete != ctx->want.is_complete ||
+	    ctx->want.api_port != ctx->settings->api_port ||
 	    instant_reached(ctx->out->now, remote_change_due(ctx)))
 		build_want(ctx, is_complete);
 	ctx->is_idle = ctx->view->config.n_access == 0 && !ctx->has_new_groups &&
 		       !pods_have_clients(pods) && nodes->n == 0 && !nodes->is_partial;
 }
 
+void access_run(struct access_ctx *ctx)
+{
+	if (may_work(ctx))
+		follow_inputs(ctx);
+	else
+		build_early_want(ctx);
+	agreements_save(ctx);
+}
+
+/* A container may already be sending when its veth comes, so an exit must confine it before. */
 void access_emit(struct access_ctx *ctx)
 {
 	if (ctx->is_emitted)
@@ -168,15 +204,18 @@ void access_emit(struct access_ctx *ctx)
 	ctx->is_emitted = true;
 	out_add(ctx->out, ACTION_ACCESS)->access =
 		arena_memdup(&ctx->arena, &ctx->want, sizeof(ctx->want));
+	if (ctx->want.exit.pods.n > 0)
+		out_advance_before_attach(ctx->out);
 	out_postpone_answers(ctx->out);
 }
 
 struct instant access_deadline(const struct access_ctx *ctx)
 {
-	struct instant at = instant_add_ms(ctx->out->now, TICK_MS);
+	struct instant at = agreements_deadline(ctx);
 
 	if (!has_work(ctx))
-		return instant_never();
+		return at;
+	at = instant_min(at, instant_add_ms(ctx->out->now, TICK_MS));
 	if (ctx->has_new_groups)
 		at = instant_min(at, ctx->announce_at);
 	return instant_min(at,

@@ -6,12 +6,16 @@
  * (docs/internals/access.md). An operator enables each with an entry in the ledger, which lists the
  * scopes that may use it. Only routes to Nodes need no entry.
  *
+ *   agreements.c what this node's own root has agreed to offer
  *   clients.c    a WireGuard client is a pod that the agent attaches by itself
  *   routes.c     chooses the gateway of each route, and lists the pods that may use it
  *   hosts.c      the routes that lead to a host itself
  *   nodes.c      the routes to the addresses of Kubernetes Nodes, where NAT is in between
  *   front.c      chooses the public node of exits and published ports, and lists an exit's pods
+ *   exit.c       keeps the pods with an exit away from this host and its networks
  *   ports.c      finds the targets of published ports
+ *   sightings.c  reports a target that appears on another node
+ *   floods.c     shuts out a visitor who fills the conntrack table
  *   claims.c     decides which of those ports a front node opens
  *   multicast.c  follows which pods have joined which groups
  *   listed.c     keeps the pods of silent nodes in those lists after a restart
@@ -65,6 +69,39 @@ struct claims {
 		taken; /* a published port that something else uses too, if `first` is set */
 };
 
+#define AGREEMENTS_TAG (UINT64_C(8) << 56)
+
+struct agreements {
+	struct record_agreed record; /* without its clauses, which follow */
+	size_t n, cap;
+	struct clause *clauses; /* on the heap, sorted */
+	bool has_changed;       /* since `want` was built */
+	bool is_unsaved, is_writing;
+	struct instant save_at;
+	uint32_t client; /* the weftctl that waits for the disk, or 0 */
+	/* Our part of the member record. */
+	size_t n_waiting;
+	uint32_t waiting[WAITING_OFFERS_MAX];
+};
+
+struct floods {
+	size_t n;
+	struct flooder {
+		struct ip_prefix source;
+		struct instant until;
+	} items[FLOODERS_MAX];
+	bool has_changed; /* since `want` was built */
+};
+
+/* The nodes on which the targets of each publication were last seen. */
+struct sightings {
+	size_t n, cap;
+	struct target_sighting {
+		uint32_t publication;
+		struct uid node;
+	} * items; /* on the heap */
+};
+
 struct access_ctx {
 	struct node_ctx *node;
 	struct ipam_ctx *ipam;
@@ -103,6 +140,9 @@ struct access_ctx {
 	struct node_routes nodes;
 	struct front front;
 	struct claims claims;
+	struct agreements agreements;
+	struct floods floods;
+	struct sightings sightings;
 	/* What the previous agent listed, in blocks that we have not heard of. On the heap. */
 	struct listed_pods unheard;
 	bool has_found_pods;        /* `want` lacks them */
@@ -119,6 +159,26 @@ struct instant access_deadline(const struct access_ctx *ctx);
 /* Call this last in a step. */
 void access_emit(struct access_ctx *ctx);
 void access_reported(struct access_ctx *ctx, const struct access_news *news);
+
+/* ---- agreements.c: what this node's root has agreed to */
+
+void agreements_load_record(struct access_ctx *ctx, const struct record_agreed *record);
+void agreements_requested(struct access_ctx *ctx, const struct request *request);
+void agreements_stored(struct access_ctx *ctx, int error, const char *text);
+void agreements_client_gone(struct access_ctx *ctx, uint32_t client);
+/* Whether that node has announced that the entry waits for its root. `ret_clause` may be NULL. */
+bool agreements_are_awaited(const struct access_ctx *ctx, const struct access_entry *entry,
+			    const struct uid *node, uint32_t *ret_clause);
+
+/* ---- exit.c: what a pod with an exit cannot reach */
+
+/* If the flow comes from a pod with an exit, and leads to that pod's host or to an address that is
+ * neither a pod nor the internet, and no route opens it, returns the pod's node. */
+const struct peer_row *exit_confines(struct access_ctx *ctx, const struct flow *flow);
+
+/* ---- floods.c: visitors that are shut out */
+
+void floods_host_checked(struct access_ctx *ctx, size_t n, const struct host_fault *faults);
 
 /* ---- clients.c: WireGuard clients */
 
@@ -152,7 +212,7 @@ const struct access_entry *routes_of_flow(const struct access_ctx *ctx, const st
 
 /* Returns the entry that opens this host, or NULL. */
 const struct access_entry *hosts_entry(const struct access_ctx *ctx, const struct uid *node);
-/* If the flow leads from a pod to a host that refuses it, returns that host. */
+/* If the flow leads from a pod or a node to a host that refuses it, returns that host. */
 const struct peer_row *hosts_closed_to(struct access_ctx *ctx, const struct flow *flow);
 
 /* ---- nodes.c: routes to the addresses of Kubernetes Nodes */

@@ -121,7 +121,7 @@ void claims_decide(struct access_ctx *ctx, const struct ports_in_use *in_use)
 		.claims = { .is_decided = true, .version = ctx->config_version },
 	};
 
-	if (in_use->serial != ctx->want.serial)
+	if (in_use->serial != ctx->want.serial || !front->opens_ports)
 		return;
 	list_reserved(ctx, &d);
 	for (size_t i = 0; i < front->n_publications; i++)
@@ -144,7 +144,7 @@ void claims_want(struct access_ctx *ctx)
 	struct claims *claims = &ctx->claims;
 	struct want_open_ports *open;
 
-	if (!front->is_listed || front->n_publications == 0) {
+	if (!front->opens_ports) {
 		free(claims->open);
 		*claims = (struct claims){ .is_decided = true, .version = ctx->config_version };
 	}

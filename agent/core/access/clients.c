@@ -182,15 +182,18 @@ static struct want_client want_client(struct access_ctx *ctx, const struct acces
 	struct want_client want = { .ip = pod->ip,
 				    .key = client->client.key,
 				    .routes = routes,
-				    .has_exit = client->client.has_exit };
+				    .has_exit = client->client.has_exit &&
+						agreements_allow(ctx, client) };
 
 	memcpy(want.host_if, pod->host_if, sizeof(want.host_if));
 	FOR_EACH_ENTRY (entry, config) {
+		struct access_entry agreed = agreements_narrow(ctx, entry);
+
 		if (entry->kind == ACCESS_ROUTE &&
-		    GUARD(client_route_in_scope, entries_share_scope(entry, client)))
+		    GUARD(client_route_in_scope, entries_share_scope(&agreed, client)))
 			routes[want.n_routes++] = entry->route.prefix;
 		if (entry->kind == ACCESS_HOST &&
-		    GUARD(client_host_in_scope, entries_share_scope(entry, client)))
+		    GUARD(client_host_in_scope, entries_share_scope(&agreed, client)))
 			want.n_routes += list_host(ctx, &entry->nodes[0], routes + want.n_routes);
 	}
 	if (ctx->settings->k8s)
@@ -222,7 +225,6 @@ void clients_want(struct access_ctx *ctx)
 	const struct ledger_config *config = &ctx->view->config;
 	struct want_client *clients = arena_array(&ctx->arena, config->n_access, sizeof(*clients));
 	struct want_access *want = &ctx->want;
-	struct scope_addresses addresses = { 0 };
 
 	FOR_EACH_ENTRY (entry, config) {
 		const struct pod *pod = is_our_client(ctx, entry) ? pod_of(ctx, entry) : NULL;
@@ -230,9 +232,6 @@ void clients_want(struct access_ctx *ctx)
 		if (pod && is_wanted(ctx, pod) && pod->identity && scope_identity_of(ctx, pod))
 			clients[want->n_clients++] = want_client(ctx, entry, pod);
 	}
-	for (size_t i = 0; i < want->n_clients; i++)
-		*VEC_PUSH(addresses.items, addresses.n, addresses.cap) = clients[i].ip;
-	want->client_addresses = scope_finish_list(&addresses, &ctx->arena);
 	want->clients = clients;
 	want->hub = (struct want_wg_device){ .port = hub_port(ctx), .mtu = CLIENT_MTU };
 	if (want->n_clients == 0)

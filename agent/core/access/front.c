@@ -196,6 +196,9 @@ void front_want(struct access_ctx *ctx)
 					  : ctx->node->known_at.outer;
 	if (exit && want->node.state != GATEWAY_HERE)
 		want->senders = scope_list_local(ctx, exit);
-	if (exit && GUARD(only_front_lets_out, want->is_listed))
-		want->leavers = scope_list_cluster(ctx, exit);
+	if (exit && GUARD(only_front_lets_out, want->is_listed)) {
+		struct access_entry agreed = agreements_narrow(ctx, exit);
+
+		want->leavers = scope_list_cluster(ctx, &agreed);
+	}
 }

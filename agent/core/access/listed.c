@@ -12,7 +12,7 @@
 #include "base/siphash.h"
 #include "base/xalloc.h"
 
-/* If the entry's scopes or its target have changed meanwhile, its old pods are not found. */
+/* If the entry's scopes, target or guests have since changed, its old pods are not found. */
 uint32_t listed_id(const struct access_entry *entry)
 {
 	struct siphash hash;
@@ -21,6 +21,9 @@ uint32_t listed_id(const struct access_entry *entry)
 	siphash_update(&hash, entry->scopes, strlen(entry->scopes) + 1);
 	if (entry->kind == ACCESS_PORTS)
 		siphash_update(&hash, entry->ports.target, strlen(entry->ports.target));
+	if (entry->kind == ACCESS_HOST)
+		siphash_update(&hash, entry->host.guests,
+			       entry->host.n_guests * sizeof(struct uid));
 	return (uint32_t)siphash_final(&hash);
 }
 

@@ -11,9 +11,8 @@
 #include "core/api/mutants.h"
 
 /* A pod's IGMP leave message may be lost, so a membership also expires if the pod misses three of
- * the IGMP queries that we send every 10 s. PORT_DISTANCE is the offset of the multicast tunnel's
- * UDP port from the main VXLAN port. */
-enum { MEMBERSHIP_MS = 35000, PORT_DISTANCE = 4 };
+ * the IGMP queries that we send every 10 s. */
+enum { MEMBERSHIP_MS = 35000 };
 
 /*
  * Finds the scope (network or namespace) in which the pod sends and receives multicast. Returns
@@ -198,11 +197,9 @@ void multicast_want(struct access_ctx *ctx)
 {
 	const struct ledger_config *config = &ctx->view->config;
 	struct want_multicast *all = arena_array(&ctx->arena, config->n_access, sizeof(*all));
-	uint16_t port = ctx->settings->vxlan_port;
 
 	ctx->want.multicasts = all;
-	ctx->want.multicast_port = port <= UINT16_MAX - 1 - PORT_DISTANCE ? port + PORT_DISTANCE
-									  : port - PORT_DISTANCE;
+	ctx->want.multicast_port = multicast_port_beside(ctx->settings->vxlan_port);
 	FOR_EACH_ENTRY (entry, config) {
 		struct want_multicast *want;
 

@@ -141,7 +141,7 @@ static void add_target(struct access_ctx *ctx, struct targets *targets, uint32_t
 /* Visitors who are connected keep their target unless its node is silent and a better one
  * exists. */
 static void list_targets(struct access_ctx *ctx, const struct access_entry *entry,
-			 struct want_publication *want)
+			 struct want_publication *want, struct sightings *seen)
 {
 	struct scope_addresses local = { 0 }, unheard = { 0 };
 	struct targets targets = { .best = NODE_HEALTH_DEAD };
@@ -153,6 +153,7 @@ static void list_targets(struct access_ctx *ctx, const struct access_entry *entr
 		if (!ports_is_target(entry, &pod) ||
 		    RULE(target_can_answer, front_lacks_route(pod.identity)))
 			continue;
+		sightings_note(seen, want->id, pod.node);
 		if (GUARD(admits_own_targets, uid_eq(pod.node, &ctx->settings->uid)))
 			add_address(&local, pod.ip);
 		if (RULE(only_front_forwards, !ctx->want.front.is_listed))
@@ -201,6 +202,7 @@ void ports_want(struct access_ctx *ctx)
 	const struct ledger_config *config = &ctx->view->config;
 	struct want_front *front = &ctx->want.front;
 	struct want_publication *all = arena_array(&ctx->arena, config->n_access, sizeof(*all));
+	struct sightings seen = { 0 };
 
 	ctx->front.n_watched = 0;
 	front->publications = all;
@@ -213,13 +215,15 @@ void ports_want(struct access_ctx *ctx)
 		want->id = listed_id(entry);
 		want->n_ports = entry->ports.n;
 		memcpy(want->ports, entry->ports.ranges, sizeof(want->ports));
-		list_targets(ctx, entry, want);
+		front->opens_ports = front->is_listed && agreements_allow(ctx, entry);
+		list_targets(ctx, entry, want, &seen);
 		/* Or the front node would cut each new connection as soon as it was made. */
 		for (size_t i = 0; i < want->chosen.n; i++)
 			assert(address_list_has(want->kept, want->chosen.items[i]));
 	}
 	if (front->is_listed)
 		list_hosts(ctx, front);
+	sightings_compare(ctx, seen);
 }
 
 /* ---- answering weftctl */

@@ -30,6 +30,25 @@ struct scope_addresses {
 /* Sorts the addresses, and moves them into the arena. */
 struct address_list scope_finish_list(struct scope_addresses *addresses, struct arena *arena);
 
+/* ---- agreements.c: what this node's root has agreed to */
+
+/* Follows the ledger, and announces what waits. Call this before each rebuild of ctx->want. */
+void agreements_follow(struct access_ctx *ctx);
+void agreements_save(struct access_ctx *ctx);
+struct instant agreements_deadline(const struct access_ctx *ctx);
+/* Returns the entry without the scopes and guests to which our root has yet to agree. An entry that
+ * is no offer of this node stays whole. */
+struct access_entry agreements_narrow(const struct access_ctx *ctx,
+				      const struct access_entry *entry);
+/* Whether any of the entry may take effect here. */
+bool agreements_allow(const struct access_ctx *ctx, const struct access_entry *entry);
+
+/* ---- sightings.c: where the targets are */
+
+void sightings_note(struct sightings *now, uint32_t publication, const struct uid *node);
+/* Reports what is new in `now`, and takes it over. */
+void sightings_compare(struct access_ctx *ctx, struct sightings now);
+
 /* ---- listed.c: other nodes' pods across a restart */
 
 uint32_t listed_id(const struct access_entry *entry);
@@ -54,10 +73,14 @@ bool routes_is_too_early(const struct access_ctx *ctx, const struct access_entry
 /* Each returns true if ctx->want is out of date. */
 bool front_run(struct access_ctx *ctx);
 bool ports_run(struct access_ctx *ctx);
+bool floods_run(struct access_ctx *ctx);
 /* Call these in this order, after the clients and multicast. */
 void front_want(struct access_ctx *ctx);
 void ports_want(struct access_ctx *ctx);
 void claims_want(struct access_ctx *ctx);
+void floods_want(struct access_ctx *ctx);
+/* This one needs no ledger. */
+void exit_want(struct access_ctx *ctx);
 
 void claims_decide(struct access_ctx *ctx, const struct ports_in_use *in_use);
 

@@ -182,7 +182,9 @@ const struct access_entry *routes_of_flow(const struct access_ctx *ctx, const st
 
 static struct address_list list_pods(struct access_ctx *ctx, const struct access_entry *route)
 {
-	return access_has_node(route, &ctx->settings->uid) ? scope_list_cluster(ctx, route)
+	struct access_entry agreed = agreements_narrow(ctx, route);
+
+	return access_has_node(route, &ctx->settings->uid) ? scope_list_cluster(ctx, &agreed)
 							   : scope_list_local(ctx, route);
 }
 

@@ -81,6 +81,11 @@ static void owner_changed(struct policies *policies, uint32_t ip, struct holder 
 	sets_update(policies, ip, before, after);
 }
 
+void acl_set_standalone(struct policies *policies, bool is_standalone)
+{
+	policies->is_standalone = is_standalone;
+}
+
 bool acl_set_range(struct policies *policies, struct prefix range, struct prefix48 prefix6)
 {
 	if (prefix_eq(range, policies->range) && prefix48_eq(prefix6, policies->prefix6))

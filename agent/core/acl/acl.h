@@ -96,6 +96,8 @@ uint64_t acl_policy_id(const struct object *policy);
  * Kubernetes. Until that object arrives, the namespace's labels count as unknown rather than
  * empty. */
 void acl_expect_namespaces(struct policies *policies, bool expected);
+/* Closes named networks to the programs of other hosts. Call this before there is any pod. */
+void acl_set_standalone(struct policies *policies, bool is_standalone);
 /* Tells the compiler the cluster's IPv4 pod range and IPv6 pod prefix. Returns true if either has
  * changed, in which case the address sets will be recomputed. */
 bool acl_set_range(struct policies *policies, struct prefix range, struct prefix48 prefix6);

@@ -7,13 +7,25 @@
 
 #include "base/text.h"
 
-enum filter_boundary boundary_of(const struct held_identity *identity, enum direction direction)
+/* Only the network weft is open to the programs of other hosts. */
+static bool admits_nodes(const struct policies *policies, const struct held_identity *identity)
 {
+	return !policies->is_standalone || identity_label(identity, LABEL_MEMBER WEFT_NETWORK);
+}
+
+enum filter_boundary boundary_of(const struct policies *policies,
+				 const struct held_identity *identity, enum direction direction)
+{
+	bool is_internal;
+
 	if (!identity || !identity_label(identity, LABEL_NETWORK))
 		return BOUNDARY_NONE;
-	if (!identity_label(identity, LABEL_INTERNAL))
-		return BOUNDARY_PODS;
-	return direction == INGRESS ? BOUNDARY_ALL_BUT_NODES : BOUNDARY_ALL;
+	is_internal = identity_label(identity, LABEL_INTERNAL);
+	if (direction == EGRESS)
+		return is_internal ? BOUNDARY_ALL : BOUNDARY_PODS;
+	if (admits_nodes(policies, identity))
+		return is_internal ? BOUNDARY_ALL_BUT_NODES : BOUNDARY_PODS;
+	return is_internal ? BOUNDARY_ALL : BOUNDARY_RANGE;
 }
 
 bool boundary_is_label(const char *key)
@@ -54,7 +66,8 @@ bool boundary_concerns(const struct policies *policies, enum filter_boundary bou
 		return true;
 	if (!ip || !prefix_has(policies->range, ip))
 		return boundary == BOUNDARY_ALL_BUT_NODES;
-	return boundary != BOUNDARY_NONE && ip % BLOCK_SIZE != BLOCK_NODE_OFFSET;
+	return boundary == BOUNDARY_RANGE ||
+	       (boundary != BOUNDARY_NONE && ip % BLOCK_SIZE != BLOCK_NODE_OFFSET);
 }
 
 bool boundary_refuses(const struct policies *policies, const struct held_identity *identity,
@@ -64,7 +77,7 @@ bool boundary_refuses(const struct policies *policies, const struct held_identit
 	struct set_spec members;
 	SCOPED_ARENA(arena);
 
-	if (!boundary_concerns(policies, boundary_of(identity, direction), other))
+	if (!boundary_concerns(policies, boundary_of(policies, identity, direction), other))
 		return false;
 	members = boundary_members(identity, &arena);
 	for (size_t i = 0; peer && i < members.n_peers; i++)

@@ -219,8 +219,8 @@ static void add_boundary(struct draft *draft)
 	add_rule(draft,
 		 (struct filter_rule){ .action = RULE_DENY,
 				       .tier = TIER_ADMIN,
-				       .boundary =
-					       boundary_of(draft->identity, draft->chain.direction),
+				       .boundary = boundary_of(draft->policies, draft->identity,
+							       draft->chain.direction),
 				       .last = UINT16_MAX,
 				       .policy_name = "another network" },
 		 set_make(draft->policies, &members));
@@ -336,7 +336,7 @@ static struct chain *hold_chain(struct policies *policies, struct sorted *known,
 	struct choices choices = { 0 };
 	struct chain *chain;
 
-	if (boundary_of(local->identity, direction) != BOUNDARY_NONE)
+	if (boundary_of(policies, local->identity, direction) != BOUNDARY_NONE)
 		add_boundary(&draft);
 	if (!local->open)
 		choices = acl_choose(policies, local->identity, direction);

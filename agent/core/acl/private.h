@@ -230,6 +230,7 @@ struct policies {
 	/* Namespace and policy objects, sorted by namespace and name. Pods are not stored here. */
 	struct sorted objects[OBJECT_TYPES];
 	bool namespaces_expected;
+	bool is_standalone;
 	struct instant now;       /* the time from acl_set_time(); if 0, no namespace is paused */
 	struct instant resume_at; /* when the first paused namespace may be compiled again */
 
@@ -345,7 +346,8 @@ uint16_t match_named_port(const struct held_identity *identity, const struct pol
 
 /* Returns the kind of rule that is needed to keep this pod apart from other container networks. The
  * result is BOUNDARY_NONE if the pod is on no named network, or if `identity` is NULL. */
-enum filter_boundary boundary_of(const struct held_identity *identity, enum direction direction);
+enum filter_boundary boundary_of(const struct policies *policies,
+				 const struct held_identity *identity, enum direction direction);
 /* Whether this label records which networks a container is on. Weft sets these labels itself, so
  * they are known even before the runtime has revealed the container's other labels. */
 bool boundary_is_label(const char *key);

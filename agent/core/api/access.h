@@ -6,6 +6,7 @@
  * want_* structs), and what the kernel reports.
  */
 #include "base/bitmap.h"
+#include "base/bytes.h"
 #include "base/vec.h"
 #include "core/api/transport.h"
 #include "weft/containers.h"
@@ -14,6 +15,8 @@ enum {
 	ACCESS_ENTRIES_MAX = 128,
 	ACCESS_NAME_MAX = 63,
 	ACCESS_GATEWAYS_MAX = 4,
+	ACCESS_GUESTS_MAX = 16,
+	FLOODERS_MAX = 16,
 	NODE_ROUTES_MAX = 256,
 	PORT_RANGES_MAX = 32,    /* for one target */
 	SHIFTED_PORTS_MAX = 100, /* in a range that leads to other ports */
@@ -75,6 +78,12 @@ struct access_route {
 	struct ip_prefix prefix;
 };
 
+/* The guests are the nodes whose own programs may connect to the open host. */
+struct access_host {
+	size_t n_guests;
+	struct uid guests[ACCESS_GUESTS_MAX];
+};
+
 struct access_multicast {
 	uint16_t vni; /* the VXLAN id, chosen by the leader */
 };
@@ -85,15 +94,33 @@ struct access_entry {
 	char scopes[NAME_LEN_MAX + 1]; /* a comma-separated list of scopes */
 	size_t n_nodes;
 	struct uid nodes[ACCESS_GATEWAYS_MAX]; /* a client's node, gateways, or the open host */
-	/* Test `kind` before you read a member. An open host and an exit have none. The largest
-	 * comes first, because an initialiser that names none is only sure to zero that one. */
+	/* Test `kind` before you read a member. An exit has none. The largest comes first,
+	 * because an initialiser that names none is only sure to zero that one. */
 	union {
 		struct access_ports ports;
 		struct access_client client;
 		struct access_route route;
+		struct access_host host;
 		struct access_multicast multicast;
 	};
 };
+
+/* The hash of one thing to which a node's root can agree, such as that the network shop reaches
+ * 192.168.1.0/24 through this node (core/ledger/entries_offers.c). */
+struct clause {
+	uint8_t b[16];
+};
+
+/* The most that one entry has: each scope takes a character and a comma. */
+enum { ENTRY_CLAUSES_MAX = (NAME_LEN_MAX + 1) / 2 + ACCESS_GUESTS_MAX };
+
+/* The number by which member records and the status name a clause. */
+static inline uint32_t clause_id(const struct clause *clause)
+{
+	struct reader first = reader_of((struct bytes){ clause->b, sizeof(clause->b) });
+
+	return reader_be32(&first);
+}
 
 struct access_change {
 	struct access_entry entry;
@@ -234,6 +261,13 @@ struct port_list {
 	const struct port_range *items;
 };
 
+/* The local pods that have an exit, and so must not use this host or its networks. */
+struct want_exit {
+	bool is_used; /* some network or namespace has an exit */
+	struct address_list pods;
+	struct address_list nodes; /* the addresses of Kubernetes Nodes, which stay open to them */
+};
+
 /* Exits and published ports. */
 struct want_front {
 	bool has_entries;            /* the ledger has an exit or published ports */
@@ -247,8 +281,10 @@ struct want_front {
 	struct address_list senders; /* the local pods that have an exit on another node */
 	size_t n_publications;
 	const struct want_publication *publications;
+	struct prefix_list flooders; /* visitors that are shut out */
 	/* The rest is set only if `is_listed`. */
-	struct address_list leavers; /* the pods of all nodes that have an exit */
+	bool opens_ports;            /* there are published ports, and root has agreed to them */
+	struct address_list leavers; /* the pods of all nodes that may leave by this one */
 	struct prefix_list hosts;    /* the public addresses of the targets' own nodes */
 	/* The core waits for a struct ports_in_use, and knows neither list below until then. */
 	bool is_undecided;
@@ -284,7 +320,8 @@ struct want_multicast {
 };
 
 /* ACTION_ACCESS hands this over once the ledger is known, and again after each change. It stays
- * valid until the next one has been carried out. */
+ * valid until the next one has been carried out. A node that remembers an exit hands it over even
+ * before that, with nothing but `exit`. */
 struct want_access {
 	uint64_t serial; /* increases with each change; 0 until the ledger is known */
 	/* False just after the agent starts, when the address lists may still lack other nodes'
@@ -298,7 +335,6 @@ struct want_access {
 	uint16_t multicast_port;
 	size_t n_clients, n_routes, n_multicasts;
 	const struct want_client *clients;
-	struct address_list client_addresses;
 	/* This is a Kubernetes Node, whose clients may send DNS queries to `dns_pods`. */
 	bool is_kubernetes;
 	struct address_list dns_pods;
@@ -306,13 +342,16 @@ struct want_access {
 	const struct want_multicast *multicasts;
 	struct want_nodes nodes;
 	struct want_front front;
+	struct want_exit exit;
+	/* The clients and the pods with an exit. Unlike other pods, they are not on our LANs. */
+	struct address_list off_lan;
 	/* All prefixes that lie behind a node: the routes, the internet, and the Nodes. */
 	size_t n_gateways;
 	const struct want_gateway *gateways;
 	uint16_t agent_port;
 	uint16_t api_port; /* the port of Kubernetes' API server; 0 if none is known */
-	/* A manager has opened this host, and `open_to` lists the pods of all nodes that may
-	 * connect to it. */
+	/* A manager has opened this host, and `open_to` lists the pods and nodes that may connect
+	 * to it. */
 	bool is_host_open;
 	struct address_list open_to;
 	struct listed_pods listed; /* for the next agent to find */

@@ -132,3 +132,11 @@ struct config {
 	const struct endpoint *peers; /* the --peer addresses that were resolved at startup */
 	const char *const *missing;   /* the --peer names that have not been resolved yet */
 };
+
+/* Whether this machine has joined a cluster without Kubernetes, in which it trusts neither the
+ * other nodes nor the managers with its host. The ledger cannot decide this, because a stolen
+ * manager could write anything. A Kubernetes cluster admits machines without naming managers. */
+static inline bool config_is_standalone(const struct config *config)
+{
+	return !config->k8s && (config->admission.id == 0 || config->admission.managers.n > 0);
+}

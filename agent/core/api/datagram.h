@@ -160,3 +160,9 @@ static inline uint16_t probe_port_beside(uint16_t vxlan_port)
 {
 	return vxlan_port < UINT16_MAX - 1 ? vxlan_port + 2 : vxlan_port - 2;
 }
+
+/* The same for the port of multicast packets between nodes. */
+static inline uint16_t multicast_port_beside(uint16_t vxlan_port)
+{
+	return vxlan_port < UINT16_MAX - 4 ? vxlan_port + 4 : vxlan_port - 4;
+}

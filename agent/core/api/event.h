@@ -140,6 +140,7 @@ enum request_type {
 	REQUEST_LEAVE,
 	REQUEST_LEADER,
 	REQUEST_COMMAND,  /* an operator's command, for example about nodes, managers or tokens */
+	REQUEST_AGREE,    /* root agrees to the offer in `command`, or withdraws from it */
 	REQUEST_READY,    /* tests whether an ADD would succeed, and returns its error if not */
 	REQUEST_K8S,      /* an update from weft-kube; the answer has this node's state */
 	REQUEST_LOAD,     /* replaces all namespaces and policies */
@@ -447,6 +448,7 @@ struct host_view {
 	struct prefix range; /* its length is 0 until the range is chosen */
 	struct prefix48 prefix6;
 	bool tcp_fails;
+	bool has_visitors; /* the cluster has published ports */
 	size_t n_pods;
 	uint32_t pods[HOST_PODS_MAX];
 	/* The number of entries in `peers`, which lists the nodes that we have trouble reaching, so
@@ -475,6 +477,11 @@ struct host_fault {
 	struct conntrack_user {
 		uint32_t ip, entries;
 	} users[CONNTRACK_USERS];
+	/* The address, or IPv6 /64, whose visits to published ports have the most entries. */
+	struct conntrack_visitor {
+		struct ip_prefix source;
+		uint32_t entries;
+	} visitor;
 };
 
 struct event {

@@ -42,15 +42,17 @@ enum { BLOCK_NODE_OFFSET = 1 };
 
 /* A boundary rule separates Docker or podman networks: it denies traffic whose remote address is
  * not in the rule's set. The nodes' own addresses in the pod range are exempt, except with
- * BOUNDARY_ALL. */
+ * BOUNDARY_RANGE and BOUNDARY_ALL. A node's packets for its own pods pass no such rule. */
 enum filter_boundary {
 	BOUNDARY_NONE,
 	/* For an ordinary network. Only remote addresses in the pod range are denied. Connections
 	 * that were DNATed, such as those to a host port, are exempt. */
 	BOUNDARY_PODS,
+	BOUNDARY_RANGE,         /* the same for traffic into such a network, without Kubernetes */
 	BOUNDARY_ALL_BUT_NODES, /* for traffic into a network that was created with --internal */
 	/* For traffic out of an --internal network. The nodes' addresses are denied too, or a
-	 * container could reach other networks by connecting to a host port of a node. */
+	 * container could reach other networks by connecting to a host port of a node. Without
+	 * Kubernetes it is also for traffic into such a network. */
 	BOUNDARY_ALL,
 };
 

@@ -213,7 +213,8 @@ enum node_obstacle {
 	NODE_IN_OWN_LAN, /* it lies in a network that the sender reaches without Weft */
 };
 
-enum { UNREACHED_MAX = 8 }; /* the most such Nodes that one member record lists */
+enum { WAITING_OFFERS_MAX = 32 }; /* the most entries that one member record lists as waiting */
+enum { UNREACHED_MAX = 8 };       /* the most such Nodes that one member record lists */
 
 struct unreached {
 	uint32_t overlay_ip; /* identifies the Node */
@@ -256,11 +257,13 @@ struct member_body {
 	struct ip node_ip;
 	struct member_wg wg;
 	struct facts facts;
-	/* After decoding, the three lists point into the decoder's arena. */
-	size_t n_faults, n_relays, n_unreached;
+	/* After decoding, the four lists point into the decoder's arena. */
+	size_t n_faults, n_relays, n_unreached, n_waiting;
 	const struct path_fault *faults;   /* the faults that the node has measured */
 	const struct relay_entry *relays;  /* the relays that it uses */
 	const struct unreached *unreached; /* the Nodes that it does not reach at their addresses */
+	/* A clause of each entry that waits for the node's root, as clause_id() has it. */
+	const uint32_t *waiting;
 };
 
 /* The encoder and decoder for member records, which wire/ supplies. The core needs them because it

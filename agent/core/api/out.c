@@ -125,6 +125,17 @@ struct action *out_add(struct out *out, enum action_type type)
 	return action;
 }
 
+void out_advance_before_attach(struct out *out)
+{
+	struct action *all = out->actions.items, last = all[out->actions.n - 1];
+	size_t at = 0;
+
+	while (at < out->actions.n - 1 && all[at].type != ACTION_ATTACH)
+		at++;
+	memmove(all + at + 1, all + at, (out->actions.n - 1 - at) * sizeof(*all));
+	all[at] = last;
+}
+
 static bool must_follow_answer(enum action_type type)
 {
 	return type == ACTION_ANSWER || type == ACTION_ATTACH || type == ACTION_DETACH ||

@@ -55,6 +55,8 @@ void text_line(char buf[static TEXT_LEN_MAX + 1], const char *fmt, ...)
 
 /* Appends an action of this type, and returns it for the caller to fill in. */
 struct action *out_add(struct out *out, enum action_type type);
+/* Moves the last action in front of the step's first ACTION_ATTACH, if it has one. */
+void out_advance_before_attach(struct out *out);
 /* Moves the answers behind the step's other actions. What happens to a pod or to the agent after an
  * answer moves with it, so that the answer is still true when it is sent. */
 void out_postpone_answers(struct out *out);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #pragma once
 /*
- * The state that survives a restart of the agent. It is stored as records in six append-only
+ * The state that survives a restart of the agent. It is stored as records in seven append-only
  * files, called logs. wire/disk/records.c encodes each record with a length, a type and a CRC, and
  * io/os/wal.c does the file I/O. At startup, each record is replayed as an EVENT_SAVED, oldest
  * first.
@@ -20,15 +20,17 @@ enum store_file {
 	STORE_POLICY,
 	STORE_WG,      /* the WireGuard key (route/wg_key.c); in /run, never synced */
 	STORE_HOLDERS, /* which container last had each address (ipam/holders.c) */
+	STORE_AGREED,  /* what root has agreed to, and the exit (access/agreements.c) */
 	STORE_FILE_COUNT,
 };
 
 static inline const char *store_name(enum store_file file)
 {
 	static const char *const names[STORE_FILE_COUNT] = {
-		[STORE_NODE] = "node.log", [STORE_LEADER] = "leader.log",
-		[STORE_PODS] = "pods.log", [STORE_POLICY] = "policy.log",
-		[STORE_WG] = "wg.log",     [STORE_HOLDERS] = "holders.log",
+		[STORE_NODE] = "node.log",     [STORE_LEADER] = "leader.log",
+		[STORE_PODS] = "pods.log",     [STORE_POLICY] = "policy.log",
+		[STORE_WG] = "wg.log",         [STORE_HOLDERS] = "holders.log",
+		[STORE_AGREED] = "agreed.log",
 	};
 
 	return names[file];
@@ -52,6 +54,7 @@ enum record_type {
 	RECORD_POLICY_MARK = 9, /* a copy of RECORD_POLICY in /run, in case the disk is full */
 	RECORD_WG = 10,         /* the WireGuard key; only the latest one counts */
 	RECORD_HOLDERS = 11,    /* all remembered addresses; only the latest one counts */
+	RECORD_AGREED = 12,     /* all agreements; only the latest one counts */
 };
 
 /* Protects security settings from being rolled back. It holds the newest `encrypt` setting that
@@ -170,6 +173,18 @@ struct record_holders {
 	const struct held_address *items; /* borrowed */
 };
 
+/* The ledger's entries have no room for more. */
+enum { AGREED_MAX = ACCESS_ENTRIES_MAX * ENTRY_CLAUSES_MAX };
+
+struct record_agreed {
+	/* The configuration that the rest follows. An older one must not undo it. */
+	struct uuid cluster;
+	uint64_t version;
+	char exit_scopes[NAME_LEN_MAX + 1];
+	size_t n;
+	const struct clause *clauses; /* borrowed */
+};
+
 struct record {
 	enum record_type type;
 	union {
@@ -181,6 +196,7 @@ struct record {
 		struct record_checkpoint checkpoint;
 		struct record_wg wg;
 		struct record_holders holders;
+		struct record_agreed agreed;
 		const struct object *object; /* for RECORD_OBJECT; borrowed */
 		struct record_policy policy;
 		struct {

@@ -27,7 +27,7 @@ enum {
 	/* Nodes compare their member records by exchanging a checksum for each bucket. A record's
 	 * bucket is the first byte of its uid. */
 	MEMBER_BUCKETS = 256,
-	MEMBER_BODY_MAX = 1808,  /* the size limit of an encoded member record's body */
+	MEMBER_BODY_MAX = 1920,  /* the size limit of an encoded member record's body */
 	DELTA_MEMBERS_MAX = 256, /* the most member records in one frame */
 	WANT_LEAVES_MAX = 256,   /* the most record hashes in one request for member records */
 	FEED_PEERS_MAX = 128,    /* the most ledger rows for nodes in one frame */

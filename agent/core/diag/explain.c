@@ -281,7 +281,10 @@ Weft__Local__Explanation *explain_flow(struct diag_ctx *ctx, const struct flow *
 			 "only the pods of its namespaces reach a client");
 	if (hosts_closed_to(ctx->access, flow))
 		overrule(ret->ingress, VERDICT_REFUSED, RULING_OTHER_NETWORK,
-			 "only its pods' host ports are open; see 'weftctl route add --help'");
+			 "the host is closed to other nodes; see 'weftctl route add --help'");
+	if (exit_confines(ctx->access, flow))
+		overrule(ret->egress, VERDICT_REFUSED, RULING_OTHER_NETWORK,
+			 "with an exit, it needs a route; see 'weftctl route add --help'");
 	ret->verdict = MAX(ret->ingress->verdict, ret->egress->verdict);
 	return ret;
 }

@@ -23,6 +23,7 @@ struct hop_builder {
 	const char *narrowest; /* the device with that MTU */
 	bool refused;          /* a network policy refused the packet */
 	bool met_closed_host;  /* the rules that close hosts to pods or to clients dropped it */
+	bool is_confined;      /* those for pods with an exit did */
 };
 
 static bool is_final(const struct packet_trace *seen)
@@ -221,6 +222,7 @@ static void report_drop(struct hop_builder *t, const struct packet_trace *seen)
 				     address_text(t, &seen->last.from), t->node));
 	t->met_closed_host = ours && (strcmp(seen->chain, "overlay_to_host") == 0 ||
 				      begins_with(seen->chain, "client_"));
+	t->is_confined = ours && begins_with(seen->chain, "exit_");
 	if (hint && is_rule_cut)
 		add_note(t, out_text(t->out, "'%s' on %s shows the whole rule", list, t->node));
 	if (has_no_advice && plain && may_be_deleted(seen))
@@ -703,33 +705,139 @@ static const char *scope_options(struct hop_builder *t, const char *list)
 	return out_text(t->out, "%s%s", networks, namespaces);
 }
 
-/* The command repeats the host's present scopes, because it replaces them. */
-static void report_closed_host(struct hop_builder *t)
+static const char *guest_options(struct hop_builder *t, const struct access_entry *host,
+				 const char *added)
 {
-	/* A node that sends in place of its pod gets through where the pod would not. */
-	bool may_be_closed = t->met_closed_host ||
-			     (t->facts->pod.len && t->report->verdict == HOP_OK);
+	const char *list = added;
+
+	for (size_t i = 0; host && i < host->host.n_guests; i++) {
+		const struct peer_row *guest = ledger_member(t->ctx->view, &host->host.guests[i]);
+
+		if (guest && firewall_hint_is_plain(guest->name))
+			list = out_text(t->out, "%s%s%s", list, *list ? "," : "", guest->name);
+	}
+	return *list ? out_text(t->out, " --node %s", list) : "";
+}
+
+/* A command repeats the scopes of the entry that it replaces. */
+static const char *widened_options(struct hop_builder *t, const struct access_entry *old,
+				   const char *scope)
+{
+	return scope_options(t, out_text(t->out, "%s%s%s", scope, *scope ? "," : "",
+					 old ? old->scopes : ""));
+}
+
+/* Returns NULL if the sender is no pod, or if its scope's name is not fit for a command. */
+static const char *scope_of_sender(struct hop_builder *t, const struct flow *flow)
+{
+	const struct held_identity *sender =
+		acl_identity_at(t->ctx->policy->policies, ip_last4(&flow->from));
+	const char *network = sender ? identity_label(sender, LABEL_NETWORK) : NULL;
+
+	if (sender && !network && t->ctx->settings->k8s)
+		return text_is_node_name(sender->ns, ACCESS_NAME_MAX)
+			       ? out_text(t->out, SCOPE_NAMESPACE "%s", sender->ns)
+			       : NULL;
+	return sender && text_is_node_name(network ?: WEFT_NETWORK, ACCESS_NAME_MAX)
+		       ? network ?: WEFT_NETWORK
+		       : NULL;
+}
+
+static void advise_manager(struct hop_builder *t, const char *summary, const char *command)
+{
+	t->node = out_text(t->out, "%s", node_name_of(t->ctx->node, &t->ctx->view->config.leader));
+	conclude(t, HOP_DROPPED, summary, command);
+}
+
+static void advise_host_route(struct hop_builder *t, const struct peer_row *host, const char *scope,
+			      const char *guest)
+{
+	const struct access_entry *entry = hosts_entry(t->ctx->access, &host->uid);
+
+	if (firewall_hint_is_plain(host->name))
+		advise_manager(
+			t,
+			out_text(t->out, "the host %s is closed to %s%s", host->name, scope, guest),
+			out_text(t->out, "weftctl route add %s%s%s", host->name,
+				 widened_options(t, entry, scope), guest_options(t, entry, guest)));
+}
+
+/* The flow as the pod would have sent it. */
+static struct flow flow_of_sender(const struct hop_builder *t)
+{
 	struct flow flow = t->facts->flow;
-	const struct held_identity *sender;
-	const struct access_entry *entry;
-	const struct peer_row *host;
-	const char *network, *options;
 
 	flow.from = t->facts->pod.len ? t->facts->pod : flow.from;
-	host = !t->facts->answer && may_be_closed ? hosts_closed_to(t->ctx->access, &flow) : NULL;
-	sender = host ? acl_identity_at(t->ctx->policy->policies, ip_last4(&flow.from)) : NULL;
-	if (!sender)
+	return flow;
+}
+
+static void report_closed_host(struct hop_builder *t)
+{
+	/* A node that sends in place of its pod may get through where the pod would not. */
+	bool may_be_closed = t->met_closed_host ||
+			     (t->facts->pod.len && t->report->verdict == HOP_OK);
+	struct flow flow = flow_of_sender(t);
+	struct flow_end from = flow_end_at(t->ctx->policy, &flow.from);
+	const struct peer_row *host =
+		!t->facts->answer && may_be_closed ? hosts_closed_to(t->ctx->access, &flow) : NULL;
+
+	if (host && from.type == END_NODE && firewall_hint_is_plain(from.name))
+		advise_host_route(t, host, "", from.name);
+	else if (host && scope_of_sender(t, &flow))
+		advise_host_route(t, host, scope_of_sender(t, &flow), "");
+}
+
+static const char *gateways_text(struct hop_builder *t, const struct access_entry *route,
+				 const struct peer_row *home)
+{
+	const char *list = "";
+
+	for (size_t i = 0; route && i < route->n_nodes; i++) {
+		const struct peer_row *gateway = ledger_member(t->ctx->view, &route->nodes[i]);
+
+		if (gateway && firewall_hint_is_plain(gateway->name))
+			list = out_text(t->out, "%s%s%s", list, *list ? "," : "", gateway->name);
+	}
+	return *list ? list : home->name;
+}
+
+/* Suggests the narrowest route, or the one that other networks already have. */
+static void report_confinement(struct hop_builder *t)
+{
+	struct flow flow = flow_of_sender(t);
+	struct flow_end to = flow_end_at(t->ctx->policy, &flow.to);
+	const struct access_entry *route =
+		entries_route_into(&t->ctx->view->config, ip_prefix_of_host(flow.to));
+	struct ip_prefix prefix = route ? route->route.prefix : ip_prefix_of_host(flow.to);
+	const struct peer_row *home = !t->facts->answer && (t->is_confined || t->facts->pod.len)
+					      ? exit_confines(t->ctx->access, &flow)
+					      : NULL;
+	const char *scope = home ? scope_of_sender(t, &flow) : NULL;
+
+	if (!scope || !firewall_hint_is_plain(home->name))
 		return;
-	network = identity_label(sender, LABEL_NETWORK) ?: WEFT_NETWORK;
-	entry = hosts_entry(t->ctx->access, &host->uid);
-	options = scope_options(t, out_text(t->out, "%.*s,%s", ACCESS_NAME_MAX, network,
-					    entry ? entry->scopes : ""));
-	if (!text_is_node_name(network, ACCESS_NAME_MAX) || !firewall_hint_is_plain(host->name))
-		return;
-	t->node = out_text(t->out, "%s", node_name_of(t->ctx->node, &t->ctx->view->config.leader));
-	conclude(t, HOP_DROPPED,
-		 out_text(t->out, "the host %s is closed to %s", host->name, network),
-		 out_text(t->out, "weftctl route add %s%s", host->name, options));
+	if (to.type == END_NODE && strcmp(to.node, home->name) == 0)
+		return advise_host_route(t, home, scope, "");
+	advise_manager(t, out_text(t->out, "%s has an exit, and no route to this address", scope),
+		       out_text(t->out, "weftctl route add %s/%u via %s%s",
+				address_text(t, &prefix.ip), prefix.len,
+				gateways_text(t, route, home), widened_options(t, route, scope)));
+}
+
+/* An entry that waits looks like any other to the sender's node. */
+static void report_waiting(struct hop_builder *t)
+{
+	struct flow flow = flow_of_sender(t);
+	const struct access_entry *entry = routes_of_flow(t->ctx->access, &flow);
+	const struct peer_row *node = ledger_peer(t->ctx->view, t->node);
+
+	if (!entry && node && t->report->to->type == END_NODE)
+		entry = hosts_entry(t->ctx->access, &node->uid);
+	if (t->report->verdict == HOP_DROPPED && !t->refused && entry && node &&
+	    agreements_are_awaited(t->ctx->access, entry, &node->uid, NULL))
+		conclude(t, HOP_DROPPED,
+			 out_text(t->out, "the root of %s has not agreed to the route", t->node),
+			 "weftctl agree");
 }
 
 Weft__Local__Trace *trace_hops_report(struct diag_ctx *ctx, const struct trace_facts *facts)
@@ -757,7 +865,9 @@ Weft__Local__Trace *trace_hops_report(struct diag_ctx *ctx, const struct trace_f
 	conclude(&t, HOP_UNKNOWN, "the outcome is unknown", "");
 	if (t.mtu && !facts->answer && report->verdict != HOP_DROPPED)
 		report_size(&t);
+	report_waiting(&t);
 	report_closed_host(&t);
+	report_confinement(&t);
 	if (facts->pod.len)
 		report_stand_in(&t);
 	report_closed_route(&t);

@@ -40,7 +40,7 @@ static const char *reach_leader(struct ipam_ctx *ctx, const struct uid *leader, 
 	if (row && !ctx->view->config.shared && strcmp(row->name, ctx->settings->name) == 0)
 		return "the leader has this node's name but a different key: if "
 		       "this machine replaces it, run 'weftctl leader move "
-		       "--force' on another manager, or see 'weftctl help ledger restore'";
+		       "--force' on another manager, or see 'weftctl help recover'";
 	return out_text(ctx->out,
 			"no connection to the leader %s: new blocks must wait, owned blocks keep "
 			"serving",
@@ -380,9 +380,9 @@ void client_reply(struct ipam_ctx *ctx, const struct uid *from, const struct rep
 	case OUTCOME_BUSY:
 	case OUTCOME_UNKNOWN:
 		/* Never sooner than we were asked to, or the leader makes us wait again. */
-		commands->send_at = instant_add_ms(
-			ctx->out->now,
-			prng_jitter_ms(&ctx->node->prng, wait_of(reply, 200) * 5 / 4, 20));
+		commands->send_at = instant_add_ms(ctx->out->now,
+						   prng_jitter_ms(&ctx->node->prng,
+								  wait_of(reply, 200) * 5 / 4, 20));
 		break;
 	case OUTCOME_COUNT:
 		break;

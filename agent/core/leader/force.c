@@ -68,7 +68,7 @@ static void begin_forced_term(struct leader_ctx *ctx)
 	}
 	if (!managers_allow(&value->config, &ctx->settings->uid)) {
 		fail_force(ctx, "this node is not a manager",
-			   "run the command on a manager, or see 'weftctl help recover'");
+			   "run the command on a manager; if none is left, run 'weftctl recover'");
 		return;
 	}
 	if (strangers_include_self(ctx->member)) {

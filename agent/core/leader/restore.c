@@ -47,6 +47,8 @@ static const char *why_not_restored(struct leader_ctx *ctx, const struct ledger 
 		return "the file is from before the ledger moved to a shared store";
 	if (saved->config.shared && !ctx->settings->k8s && !ctx->settings->etcd)
 		return "the file is from a shared store; set WEFT_STORE first";
+	if (!saved->config.shared && !managers_allow(&saved->config, &ctx->settings->uid))
+		return "this node is not a manager; if none is left, run 'weftctl recover'";
 	if (!force && (saved->version < ctx->election.proven ||
 		       saved->config.term < ctx->replica->trust.term))
 		return "this node has seen a newer ledger; if all copies are lost, add --force";

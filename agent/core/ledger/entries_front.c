@@ -88,7 +88,7 @@ void entries_exit_title(char text[static TEXT_ENTRY_MAX], const struct access_en
 	text_line(text, "exit");
 }
 
-static bool append_scope(char scopes[static NAME_LEN_MAX + 1], const char *scope)
+bool entries_append_scope(char scopes[static NAME_LEN_MAX + 1], const char *scope)
 {
 	size_t len = strlen(scopes);
 
@@ -107,7 +107,8 @@ static bool append_scopes(struct access_entry *to, const struct access_entry *fr
 	struct access_entry one = { 0 };
 
 	for (const char *list = from->scopes; access_next_scope(&list, one.scopes);)
-		if (!entries_share_scope(&one, except) && !append_scope(to->scopes, one.scopes))
+		if (!entries_share_scope(&one, except) &&
+		    !entries_append_scope(to->scopes, one.scopes))
 			return false;
 	return true;
 }

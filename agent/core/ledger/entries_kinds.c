@@ -224,6 +224,11 @@ static void title_of_host(char text[static TEXT_ENTRY_MAX], const struct access_
 	text_line(text, "route to that host");
 }
 
+static size_t bytes_of_host(const struct access_entry *entry)
+{
+	return 18 * entry->host.n_guests;
+}
+
 static void prepare_host(const struct ledger *ledger, struct access_entry *host,
 			 struct reply *reply)
 {
@@ -307,7 +312,7 @@ static const struct entry_kind host_kind = EVERY_FIELD(
 	.block = NULL,
 	.is_same = is_same_host,
 	.title = title_of_host,
-	.more_bytes = no_more_bytes,
+	.more_bytes = bytes_of_host,
 	.prepare = prepare_host,
 	.check_removal = check_exists,
 	.subtract = subtract_whole);

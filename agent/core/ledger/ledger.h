@@ -222,6 +222,19 @@ const struct access_entry *entries_client_at(const struct ledger_config *config,
 const struct access_entry *entries_route_into(const struct ledger_config *config,
 					      struct ip_prefix prefix);
 bool entries_share_scope(const struct access_entry *a, const struct access_entry *b);
+/* Whether the entry offers what lies behind this node: its services, its LAN or its line. */
+bool entries_is_offer_of(const struct access_entry *entry, const struct uid *node);
+/* Lists all to which that node's root must agree, and returns how many there are. */
+size_t entries_list_clauses(const struct access_entry *offer,
+			    struct clause ret[static ENTRY_CLAUSES_MAX]);
+/* Takes the scopes and guests out of an offer for whose clauses stays() returns false. Returns
+ * whether any clause is left. */
+bool entries_keep_clauses(struct access_entry *offer,
+			  bool (*stays)(const void *arg, const struct clause *clause),
+			  const void *arg);
+/* Whether any offer of this node has the clause. */
+bool entries_have_clause(const struct ledger_config *config, const struct uid *node,
+			 const struct clause *clause);
 /* Describes the entry for use in messages, for example "client laptop", "route to 192.168.1.0/24"
  * or "multicast for shop". */
 const char *entries_title(char text[static TEXT_ENTRY_MAX], const struct access_entry *entry);

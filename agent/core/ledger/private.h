@@ -57,6 +57,8 @@ void entries_remove_node(struct ledger *ledger, const struct uid *uid);
 
 /* ---- entries_front.c: the functions of struct entry_kind for exits and published ports */
 
+/* Returns false if the list has no room. */
+bool entries_append_scope(char scopes[static NAME_LEN_MAX + 1], const char *scope);
 bool entries_exit_is_same(const struct access_entry *a, const struct access_entry *b);
 void entries_exit_title(char text[static TEXT_ENTRY_MAX], const struct access_entry *entry);
 void entries_exit_prepare(const struct ledger *ledger, struct access_entry *new,

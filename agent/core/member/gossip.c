@@ -27,10 +27,11 @@ void gossip_body(const struct member_ctx *ctx, const struct member *member, stru
 	SCOPED_ARENA(arena);
 
 	gossip_whole_body(ctx, member, &arena, ret);
-	ret->n_faults = ret->n_relays = ret->n_unreached = 0;
+	ret->n_faults = ret->n_relays = ret->n_unreached = ret->n_waiting = 0;
 	ret->faults = NULL;
 	ret->relays = NULL;
 	ret->unreached = NULL;
+	ret->waiting = NULL;
 }
 
 uint64_t gossip_epoch(const struct member_ctx *ctx, const struct member *member)

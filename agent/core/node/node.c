@@ -42,7 +42,7 @@ const char *node_leader_advice(struct node_ctx *ctx)
 	if (managers_allow(config, &ctx->settings.uid))
 		return "run 'weftctl leader move --force'";
 	if (!deputy)
-		return "restore it on a new machine: see 'weftctl help ledger restore'";
+		return "restore its backup, or run 'weftctl recover' here";
 	return out_text(&ctx->out, "run 'weftctl leader move --force' on %.64s",
 			node_name_of(ctx, deputy));
 }

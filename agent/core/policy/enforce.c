@@ -356,9 +356,7 @@ static bool has_isolated_pod(const struct policy_ctx *ctx)
 
 void enforce_emit(struct policy_ctx *ctx)
 {
-	struct actions *actions = &ctx->out->actions;
 	struct filter *filter;
-	size_t at = 0;
 
 	/* Passing the time makes core/acl limit how often it recompiles an expensive namespace. We
 	 * do so only in Kubernetes, where an untrusted tenant could otherwise keep the agent busy
@@ -373,9 +371,6 @@ void enforce_emit(struct policy_ctx *ctx)
 	/* An isolated pod has left the filter, but loses its routes only later. The filter closes a
 	 * pod that it does not know, so it must stay even if that was its last one. */
 	filter->needed = filter->needed || has_isolated_pod(ctx);
-	while (at < actions->n &&
-	       GUARD(filter_before_wire, actions->items[at].type != ACTION_ATTACH))
-		at++;
-	*VEC_INSERT(actions->items, actions->n, actions->cap, at) =
-		(struct action){ .type = ACTION_FILTER, .filter = filter };
+	out_add(ctx->out, ACTION_FILTER)->filter = filter;
+	STEP(filter_before_wire, out_advance_before_attach(ctx->out));
 }

@@ -312,6 +312,7 @@ void slices_view_changed(struct policy_ctx *ctx)
 void slices_start(struct policy_ctx *ctx)
 {
 	ctx->slices->incarnation = ctx->settings->incarnation;
+	acl_set_standalone(ctx->policies, config_is_standalone(ctx->settings));
 	ctx->slices->n_local_changes +=
 		acl_set_range(ctx->policies, ctx->settings->range, ctx->ipam->ipv6.prefix);
 }

@@ -108,6 +108,8 @@ void report_faults(struct status_ctx *ctx, Weft__Local__Status *report);
 void report_access(struct status_ctx *ctx, Weft__Local__Status *report);
 Weft__Local__Route *report_access_route(struct status_ctx *ctx, const struct access_entry *entry);
 void report_ports(struct status_ctx *ctx, Weft__Local__Status *report);
+/* Formats a visitor's address, or its IPv6 prefix. */
+const char *report_ports_source(struct status_ctx *ctx, struct ip_prefix source);
 void report_access_metrics(struct status_ctx *ctx, struct scrape *scrape);
 void report_relays(struct status_ctx *ctx, Weft__Local__Status *report);
 /* Chooses the one-sentence summary from the faults already in the report, so it must be called

@@ -45,9 +45,20 @@ Weft__Local__Route *report_access_route(struct status_ctx *ctx, const struct acc
 		gateway->node = node_text(ctx, &entry->nodes[i]);
 		gateway->down = routes_gateway_is_down(ctx->access, &entry->nodes[i]);
 		gateway->left = !ledger_member(ctx->view, &entry->nodes[i]);
+		gateway->waits = agreements_are_awaited(ctx->access, entry, &entry->nodes[i], NULL);
 		route->gateways[route->n_gateways++] = gateway;
 	}
 	return route;
+}
+
+static const char *guests_text(struct status_ctx *ctx, const struct access_entry *host)
+{
+	const char *text = "";
+
+	for (size_t i = 0; i < host->host.n_guests; i++)
+		text = out_text(ctx->out, "%s%s%s", text, i ? "," : "",
+				node_text(ctx, &host->host.guests[i]));
+	return text;
 }
 
 static Weft__Local__OpenHost *host_of(struct status_ctx *ctx, const struct access_entry *entry)
@@ -56,6 +67,8 @@ static Weft__Local__OpenHost *host_of(struct status_ctx *ctx, const struct acces
 
 	host->node = node_text(ctx, &entry->nodes[0]);
 	host->scopes = out_text(ctx->out, "%s", entry->scopes);
+	host->guests = guests_text(ctx, entry);
+	host->waits = agreements_are_awaited(ctx->access, entry, &entry->nodes[0], NULL);
 	return host;
 }
 
@@ -163,12 +176,49 @@ static void add_dead_gateways(struct status_ctx *ctx, Weft__Local__Status *repor
 	report_add(ctx, report, fault);
 }
 
+static const char *offer_text(struct status_ctx *ctx, const struct access_entry *offer)
+{
+	const char *guests = offer->kind == ACCESS_HOST ? guests_text(ctx, offer) : "";
+	const char *title = out_text(ctx->out, "%s", entries_title(TEXT_BUF(ENTRY), offer));
+
+	if (offer->kind == ACCESS_CLIENT)
+		return out_text(ctx->out, "the exit of the %s", title);
+	if (offer->kind == ACCESS_HOST)
+		title = out_text(ctx->out, "route to %s", node_text(ctx, &offer->nodes[0]));
+	return out_text(ctx->out, "the %s for %s%s%s", title, offer->scopes,
+			*offer->scopes && *guests ? " and " : "", guests);
+}
+
+static void list_waiting(struct status_ctx *ctx, Weft__Local__Status *report)
+{
+	const struct ledger_config *config = &ctx->view->config;
+
+	report->standalone = config_is_standalone(ctx->settings);
+	report->waiting = out_list(ctx->out, config->n_access * ACCESS_GATEWAYS_MAX);
+	FOR_EACH_ENTRY (entry, config)
+		for (size_t i = 0; i < entry->n_nodes; i++) {
+			Weft__Local__Waiting *one;
+			uint32_t clause;
+
+			if (!agreements_are_awaited(ctx->access, entry, &entry->nodes[i], &clause))
+				continue;
+			one = report->waiting[report->n_waiting++] = OUT_NEW(ctx->out, waiting);
+			one->node = node_text(ctx, &entry->nodes[i]);
+			one->clause = clause;
+			one->what = out_printable(ctx->out, offer_text(ctx, entry));
+			report_add(ctx, report,
+				   (struct fault_draft){ FAULT_WAITING, one->node,
+							 .detail = one->what });
+		}
+}
+
 void report_access(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	const struct access_report *kernel = ctx->access->report;
 
 	list_entries(ctx, report);
 	list_node_routes(ctx, report);
+	list_waiting(ctx, report);
 	for (size_t i = 0; i < report->n_routes; i++)
 		add_dead_gateways(ctx, report, report->routes[i]);
 	report_ports(ctx, report);

@@ -82,6 +82,7 @@ void report_causes_host_view(const struct status_ctx *ctx, struct host_view *ret
 		.range = ctx->settings->range_is_open ? (struct prefix){ 0 } : ctx->settings->range,
 		.prefix6 = ctx->ipam->ipv6.prefix,
 		.tcp_fails = dial_back_fails(ctx->member) || targets_all_missed(ctx),
+		.has_visitors = ctx->access->want.front.n_publications > 0,
 	};
 	for (; ret->n_pods < ctx->ipam->pods.n && ret->n_pods < HOST_PODS_MAX; ret->n_pods++)
 		ret->pods[ret->n_pods] = ctx->ipam->pods.items[ret->n_pods]->ip;
@@ -134,6 +135,12 @@ static void add_host(struct status_ctx *ctx, Weft__Local__Status *report,
 		.harmless = is_harmless(ctx, found),
 	};
 
+	if (found->code == FAULT_FLOOD) /* report_ports() knows for how long */
+		return;
+	if (found->visitor.entries)
+		fault.why = out_text(ctx->out, "%s; the visitor %s has %u", fault.why,
+				     report_ports_source(ctx, found->visitor.source),
+				     found->visitor.entries);
 	for (size_t i = 0; i < CONNTRACK_USERS && found->users[i].entries; i++)
 		fault.why = out_text(ctx->out, "%s; %s (%s) has %u", fault.why,
 				     name_address(ctx, found->users[i].ip),

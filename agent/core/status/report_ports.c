@@ -104,6 +104,26 @@ static void add_warning(struct status_ctx *ctx, Weft__Local__Status *report,
 						 .why = publication->why });
 }
 
+const char *report_ports_source(struct status_ctx *ctx, struct ip_prefix source)
+{
+	const char *address = report_text_ip(ctx, source.ip);
+
+	return source.ip.len == 4 ? address : out_text(ctx->out, "%s/%u", address, source.len);
+}
+
+static void add_floods(struct status_ctx *ctx, Weft__Local__Status *report)
+{
+	const struct floods *floods = &ctx->access->floods;
+	struct names sources = { 0 };
+
+	for (size_t i = 0; i < floods->n; i++)
+		add_name(ctx, &sources, report_ports_source(ctx, floods->items[i].source));
+	if (sources.n > 0)
+		report_add(ctx, report,
+			   (struct fault_draft){ FAULT_FLOOD, ctx->settings->name,
+						 .detail = names_text(ctx, &sources) });
+}
+
 void report_ports(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	struct port_range taken = ctx->access->claims.taken;
@@ -119,6 +139,7 @@ void report_ports(struct status_ctx *ctx, Weft__Local__Status *report)
 	if (*report->unrouted)
 		report_add(ctx, report,
 			   (struct fault_draft){ FAULT_UNROUTED, .detail = report->unrouted });
+	add_floods(ctx, report);
 	if (taken.first)
 		report_add(ctx, report,
 			   (struct fault_draft){ FAULT_PUBLISHED_TAKEN, ctx->settings->name,

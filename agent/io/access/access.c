@@ -8,9 +8,10 @@
 #include "log/log.h"
 
 static const enum access_part part_of_subject[SUBJECTS] = {
-	[SUBJECT_ROUTES] = ACCESS_PART_ROUTING,  [SUBJECT_NODES] = ACCESS_PART_ROUTING,
-	[SUBJECT_FRONT] = ACCESS_PART_ROUTING,   [SUBJECT_PUBLISH] = ACCESS_PART_ROUTING,
-	[SUBJECT_CLIENTS] = ACCESS_PART_CLIENTS, [SUBJECT_MULTICAST] = ACCESS_PART_MULTICAST,
+	[SUBJECT_ROUTES] = ACCESS_PART_ROUTING,      [SUBJECT_NODES] = ACCESS_PART_ROUTING,
+	[SUBJECT_FRONT] = ACCESS_PART_ROUTING,       [SUBJECT_EXIT] = ACCESS_PART_ROUTING,
+	[SUBJECT_PUBLISH] = ACCESS_PART_ROUTING,     [SUBJECT_CLIENTS] = ACCESS_PART_CLIENTS,
+	[SUBJECT_MULTICAST] = ACCESS_PART_MULTICAST,
 };
 
 struct access_io *access_io_new(struct netlink *route, struct ruleset *ruleset)
@@ -98,7 +99,7 @@ static void read_ports(struct access_pass *pass)
 	struct access_io *io = pass->io;
 
 	forget_ports(io);
-	if (!front->is_listed || front->n_publications == 0)
+	if (!front->opens_ports)
 		return;
 	if (front->is_undecided && ruleset_read_claims(io->ruleset, &io->found_open,
 						       &io->found_spared, access_error(pass)) < 0)
@@ -214,8 +215,18 @@ static void run_pass(struct access_io *io)
 	free(links.items);
 }
 
+/* The links and routes stay as they were found. If the commit fails, the next pass repeats it. */
+static void confine_early(struct access_io *io, const struct want_access *want)
+{
+	ruleset_want_access(io->ruleset, want, (struct prefix_list){ 0 },
+			    (struct address_list){ 0 });
+	(void)ruleset_commit(io->ruleset, &(struct err){ 0 });
+}
+
 void access_io_want(struct access_io *io, const struct want_access *want)
 {
+	if (want->serial == 0)
+		return confine_early(io, want);
 	/* If this fails, the core lists only the pods that it hears of. */
 	if (!io->want)
 		(void)ruleset_read_listed(io->ruleset, &io->news.found, &(struct err){ 0 });

@@ -32,7 +32,7 @@ struct verdicts {
 	struct rtnl_address *own;
 	struct ip_prefix range, range6;
 	struct address_list senders;
-	struct prefix_list inside;
+	struct prefix_list inside, flooders;
 };
 
 struct stale_flows {
@@ -76,10 +76,10 @@ static bool is_stale_visit(const struct verdicts *v, const struct conntrack_entr
 	return is_translated && entry->is_visit;
 }
 
-static bool is_inside(const struct verdicts *v, const struct ip *ip)
+static bool is_among(struct prefix_list list, const struct ip *ip)
 {
-	for (size_t i = 0; i < v->inside.n; i++)
-		if (ip_prefix_has(v->inside.items[i], ip))
+	for (size_t i = 0; i < list.n; i++)
+		if (ip_prefix_has(list.items[i], ip))
 			return true;
 	return false;
 }
@@ -90,7 +90,7 @@ static bool is_stale_exit(const struct verdicts *v, const struct conntrack_entry
 	const struct ip *source = &entry->client.ip;
 	bool is_masqueraded = !ip_eq(&entry->server.to_ip, source);
 	bool never_ends = entry->client.protocol == PROTOCOL_UDP &&
-			  !is_inside(v, &entry->server.ip);
+			  !is_among(v->inside, &entry->server.ip);
 
 	if (!ip_prefix_has(source->len == 4 ? v->range : v->range6, source))
 		return entry->is_exit;
@@ -103,7 +103,8 @@ bool stale_flows_include(void *flows, const struct conntrack_entry *entry)
 {
 	const struct verdicts *v = atomic_load(&((struct stale_flows *)flows)->current);
 
-	return (v->knows_ports && is_stale_visit(v, entry)) ||
+	return (entry->is_visit && is_among(v->flooders, &entry->client.ip)) ||
+	       (v->knows_ports && is_stale_visit(v, entry)) ||
 	       (v->knows_exits && is_stale_exit(v, entry));
 }
 
@@ -160,6 +161,11 @@ static struct verdicts *new_verdicts(const struct want_access *want,
 	v->senders = copy_pods(v, &hash, front->senders);
 	v->inside = (struct prefix_list){ front->inside.n,
 					  COPY(v, front->inside.items, front->inside.n) };
+	v->flooders = (struct prefix_list){ front->flooders.n,
+					    COPY(v, front->flooders.items, front->flooders.n) };
+	for (size_t i = 0; i < front->flooders.n; i++)
+		siphash_update(&hash, front->flooders.items[i].ip.b,
+			       front->flooders.items[i].ip.len);
 	v->digest = siphash_final(&hash);
 	return v;
 }

@@ -263,7 +263,9 @@ static int dump_flows(uint32_t status, netlink_visit visit, void *arg, struct er
 	return result;
 }
 
-/* ---- the pods with the most conntrack entries */
+/* ---- the pods and the visitor with the most conntrack entries */
+
+enum { SUSPECTS = 32 };
 
 struct census {
 	struct prefix range;
@@ -271,17 +273,43 @@ struct census {
 	/* The number of conntrack entries for each address in the range. The array is large, but
 	 * the pages that we never write to use no memory. */
 	uint32_t *entries;
+	struct conntrack_visitor suspects[SUSPECTS];
 };
 
-/* An entry is attributed to its client, or to its server if the client is not a pod. */
+/* Counts as Misra and Gries do, in a fixed space: a source that finds no place takes one entry from
+ * each of the others. A count is thus too low by at most a 33rd of all visits. */
+static void count_visit(struct census *census, struct ip from)
+{
+	struct ip_prefix source = { from, from.len == 4 ? 32 : 64 };
+	struct conntrack_visitor *all = census->suspects, *unused = NULL;
+
+	source.ip = ip_prefix_first(source);
+	for (size_t i = 0; i < SUSPECTS; i++)
+		if (all[i].entries == 0) {
+			unused = &all[i];
+		} else if (ip_prefix_eq(all[i].source, source)) {
+			all[i].entries++;
+			return;
+		}
+	for (size_t i = 0; !unused && i < SUSPECTS; i++)
+		all[i].entries--;
+	if (unused)
+		*unused = (struct conntrack_visitor){ source, 1 };
+}
+
+/* An entry is attributed to its client if that is a pod or a visitor, and else to its server. */
 static void count_entry(void *arg, const struct nlmsghdr *entry)
 {
 	struct census *census = arg;
 	const struct nlattr *attrs[CTA_MAX + 1];
+	struct ip client;
 	uint32_t ip;
 
 	attr_table(entry, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
-	ip = ip4_of(decode_tuple(attrs[CTA_TUPLE_ORIG]).ip, census->prefix6);
+	client = decode_tuple(attrs[CTA_TUPLE_ORIG]).ip;
+	if (has_label(attrs[CTA_LABELS], CT_LABEL_VISIT))
+		return count_visit(census, client);
+	ip = ip4_of(client, census->prefix6);
 	if (!prefix_has(census->range, ip))
 		ip = ip4_of(decode_tuple(attrs[CTA_TUPLE_REPLY]).ip, census->prefix6);
 	if (prefix_has(census->range, ip))
@@ -289,7 +317,8 @@ static void count_entry(void *arg, const struct nlmsghdr *entry)
 }
 
 void conntrack_top_users(struct prefix range, struct prefix48 prefix6,
-			 struct conntrack_user ret[static CONNTRACK_USERS])
+			 struct conntrack_user ret[static CONNTRACK_USERS],
+			 struct conntrack_visitor *ret_visitor)
 {
 	uint32_t n = UINT32_C(1) << (32 - range.len);
 	struct census census = { .range = range,
@@ -305,6 +334,10 @@ void conntrack_top_users(struct prefix range, struct prefix48 prefix6,
 		ret[rank] = (struct conntrack_user){ range.ip + top, census.entries[top] };
 		census.entries[top] = 0;
 	}
+	*ret_visitor = (struct conntrack_visitor){ 0 };
+	for (size_t i = 0; i < SUSPECTS; i++)
+		if (census.suspects[i].entries > ret_visitor->entries)
+			*ret_visitor = census.suspects[i];
 	free(census.entries);
 }
 

@@ -702,9 +702,10 @@ struct conntrack_flows {
 /* Collects the established connections to or from the pod range, with one entry for each
  * combination of client, server, protocol and port. */
 int conntrack_running(struct prefix range, struct conntrack_flows *flows, struct err *err);
-/* Finds the pod addresses with the most conntrack entries. Reads the whole conntrack table. */
+/* Finds the pods and the visitor with the most conntrack entries. Reads the whole table. */
 void conntrack_top_users(struct prefix range, struct prefix48 prefix6,
-			 struct conntrack_user ret[static CONNTRACK_USERS]);
+			 struct conntrack_user ret[static CONNTRACK_USERS],
+			 struct conntrack_visitor *ret_visitor);
 
 /* ---- facts about the host (host.c, host_range.c) */
 

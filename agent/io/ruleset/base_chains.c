@@ -63,6 +63,8 @@ const struct chain_row base_chains[] = {
 	/* After DNAT, so that a Service's backend is reached by a route too. */
 	ON(PRE_ROUTING, "filter", "route_choose", FILTER + 10, ALWAYS),
 	ON(PRE_ROUTING, "filter", "front_choose", FILTER + 11, POD_SIDE),
+	/* It drops what those two have not marked. */
+	ON(PRE_ROUTING, "filter", "exit_confine", FILTER + 12, ALWAYS),
 	ON(PRE_ROUTING, "filter", "nodes_from_pods", FILTER + 20, ALWAYS),
 
 	ON(LOCAL_IN, "filter", "client_input", FILTER - 1, KUBERNETES),
@@ -99,7 +101,7 @@ const struct chain_row base_chains[] = {
 	ON(POST_ROUTING, "nat", "wg_snat", SRCNAT - 10, ENCRYPTION | NAT),
 	ON(POST_ROUTING, "nat", "postrouting", SRCNAT + 10, NAT),
 	ON(POST_ROUTING, "filter", "postrouting_filter", SRCNAT + 20, ALWAYS),
-	ON(POST_ROUTING, "filter", "front_check_source", SRCNAT + 21, HAS_EXIT),
+	ON(POST_ROUTING, "filter", "front_check_source", SRCNAT + 21, POD_SIDE | HAS_EXIT),
 	{ { 0 } },
 };
 /* clang-format on */

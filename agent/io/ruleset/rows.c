@@ -33,10 +33,9 @@ unsigned rows_conditions(const struct ruleset_settings *settings)
 	now |= config->allow_overlap ? OVERLAP : 0;
 	now |= !settings->is_router ? NOT_A_ROUTER : 0;
 	now |= settings->is_tolerant && features_suit_ebpf(settings->lacks) ? FAST_PATH : 0;
-	now |= access->is_host_open ? HOST_OPEN : 0;
+	now |= config_is_standalone(config) ? STANDALONE : 0;
 	now |= access->front.has_entries ? POD_SIDE : 0;
 	now |= access->front.is_listed || access->n_clients > 0 ? INTERNET_SIDE : 0;
-	now |= access->front.has_exit ? HAS_EXIT : 0;
 	return now;
 }
 

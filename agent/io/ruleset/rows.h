@@ -24,6 +24,7 @@
 enum {
 	ALWAYS = 0,
 	/* The lowest bits stand for the subjects. An object's name says which one it needs. */
+	HAS_EXIT = 1 << SUBJECT_EXIT,
 	IPV6 = 1 << SUBJECTS, /* pods have IPv6; a rule with this flag uses IPv6 addresses */
 	DUAL = IPV6 << 1,   /* the rule is generated for IPv4, and also for IPv6 if pods have it */
 	WIRING = IPV6 << 2, /* the chain belongs to the table of the family netdev */
@@ -45,10 +46,9 @@ enum {
 	 * has moved away from. */
 	RELAYING = IPV6 << 17,
 	FAST_PATH = IPV6 << 18,
-	HOST_OPEN = IPV6 << 19,     /* a route leads to this host itself */
+	STANDALONE = IPV6 << 19,    /* the cluster runs without Kubernetes */
 	POD_SIDE = IPV6 << 20,      /* the ledger has an exit or published ports */
 	INTERNET_SIDE = IPV6 << 21, /* exits may lead to the internet through this node */
-	HAS_EXIT = IPV6 << 22,
 };
 
 /* Returns all conditions that hold. */
@@ -118,6 +118,7 @@ enum keyword {
 	SENDER_OWNS_FLOW,
 	REVERSE_PATH, /* the route to the source uses the input device */
 	NO_REVERSE_PATH,
+	FIRST_DADDR,   /* the destination before DNAT; takes OVERLAY_IP or ITS */
 	TO_CLUSTER_IP, /* the destination was a ClusterIP before kube-proxy translated it */
 	TO_DOOR,       /* the destination was a container's door (weft/containers.h) */
 	TO_WILDCARD_SOCKET,
@@ -206,7 +207,7 @@ enum keyword {
 	SET_SPORT, /* takes an enum port, as does SET_DPORT */
 	SET_DPORT,
 	RESTORE_SPORT,
-	SET_SADDR_TO_NODE,
+	SET_SADDR,        /* takes OVERLAY_IP or VISITOR */
 	SET_RELAY_TARGET, /* readdresses a relayed WireGuard packet to its target node */
 	/* Matches and statements that take their values from the instance. */
 	ITS_PORTS,
@@ -312,8 +313,8 @@ struct subject {
 	const struct chain_row *chains; /* those without a hook */
 };
 
-extern const struct subject rules_pods, rules_routes, rules_nodes, rules_front, rules_publish,
-	rules_clients, rules_multicast, rules_flows;
+extern const struct subject rules_pods, rules_routes, rules_nodes, rules_front, rules_exit,
+	rules_publish, rules_clients, rules_multicast, rules_flows;
 extern const struct subject *const subjects[SUBJECTS];
 extern const struct chain_row base_chains[];
 

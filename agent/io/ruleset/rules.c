@@ -266,16 +266,21 @@ static const struct row rows[] = {
 	  { { UDP_DPORT, VXLAN }, { GOTO, .name = "check_vxlan_source" } } },
 
 	/* The tunnel leads past the provider's firewall and the home's router, on which this host's
-	 * services may rely. A host port is forwarded, and does not come here. */
+	 * services and host ports may rely. Only in Kubernetes do the nodes trust each other. */
 	{ "overlay_to_host", "another node", DUAL,
-	  { { SADDR, RANGE }, { FROM_OVERLAY_IP }, { RETURN } } },
+	  { { UDP_DPORT, PROBES, .when = STANDALONE }, { SADDR, RANGE }, { FROM_OVERLAY_IP },
+	    { RETURN } } },
+	{ "overlay_to_host", "another node's multicast", STANDALONE,
+	  { { UDP_DPORT, COPIES }, { SADDR, RANGE }, { FROM_OVERLAY_IP }, { RETURN } } },
+	{ "overlay_to_host", "a relay lowers a path MTU", STANDALONE,
+	  { { TOO_BIG }, { SADDR, RANGE }, { FROM_OVERLAY_IP }, { RETURN } } },
 	{ "overlay_to_host", "answers", ALWAYS,
 	  { { CT_DIRECTION, IP_CT_DIR_REPLY }, { RETURN } } },
 	{ "overlay_to_host", "a route to this host", ALWAYS,
 	  { { MARK, MARK_AT_GATEWAY }, { RETURN } } },
 	{ "overlay_to_host", "ping", DUAL,
 	  { { PING }, { RETURN } } },
-	{ "overlay_to_host", "this host is closed to other nodes' pods", ALWAYS,
+	{ "overlay_to_host", "this host is closed to other nodes", ALWAYS,
 	  { { COUNT_DROP, DROP_HOST_CLOSED } } },
 
 	{ "to_weft_dns", "a client on this host uses the port as its source", ALWAYS,
@@ -373,6 +378,12 @@ static const struct row rows[] = {
 	 *   from the overlay   if they are local   overlay_to_outside
 	 *   from the outside   outside_to_pods     as without Weft
 	 */
+	{ "forward_new", "a host port is as closed as its host", STANDALONE,
+	  { { CT_STATUS, IPS_DST_NAT }, { IIF, OVERLAY }, { OIF, MIRROR, NOT },
+	    { JUMP, .name = "overlay_to_host" } } },
+	{ "forward_new", "a host port is as closed as its host", STANDALONE | NATIVE_ROUTING,
+	  { { CT_STATUS, IPS_DST_NAT }, { IIF, UNDERLAY }, { FIRST_DADDR, OVERLAY_IP },
+	    { OIF, MIRROR, NOT }, { JUMP, .name = "overlay_to_host" } } },
 	{ "forward_new", "from the overlay to a local pod", ALWAYS,
 	  { { IIF, OVERLAY }, { OIF, VETH }, { RETURN } } },
 	{ "forward_new", "from the overlay to elsewhere", ALWAYS,
@@ -440,6 +451,11 @@ static const struct row rows[] = {
 	{ "native_snat", "containers come from the node's address", ALWAYS,
 	  { { SADDR, RANGE, NOT }, { IIF, BRIDGE }, { IIF, UNDERLAY, NOT }, { OIF, UNDERLAY },
 	    { DADDR, RANGE }, { SNAT_TO_NODE } } },
+
+	/* With the NIC's address, a program would pass the boundaries of other hosts' networks. */
+	{ "native_snat", "programs come from the node's address", STANDALONE,
+	  { { IIF, NO_DEVICE }, { OIF, UNDERLAY }, { DADDR, RANGE }, { SADDR, RANGE, NOT },
+	    { SNAT_TO_NODE } } },
 
 	/* Some hosts masquerade all that they forward. A pod would then arrive with the node's
 	 * address, which other hosts and their containers trust. */
@@ -535,7 +551,7 @@ static const struct row rows[] = {
 	    { DROP } } },
 	{ "postrouting_filter", "relayed packets come from the relay", RELAYING,
 	  { { UDP_DPORT, WG }, { IIF, OVERLAY }, { OIF, OVERLAY }, { FROM_OVERLAY_IP },
-	    { SET_SADDR_TO_NODE } } },
+	    { SET_SADDR, OVERLAY_IP } } },
 	{ "postrouting_filter", "packets for another node", ALWAYS,
 	  { { OIF, OVERLAY }, { JUMP, .name = "to_other_nodes" } } },
 	{ "postrouting_filter", "packets for another node", NATIVE_ROUTING,

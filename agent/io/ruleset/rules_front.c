@@ -75,6 +75,19 @@ void rules_each_client_with_exit(const struct ruleset_settings *settings, struct
 			instances_add_device(list, settings->access->clients[i].host_if);
 }
 
+static void each_flooder(const struct ruleset_settings *settings, struct instances *list)
+{
+	for (size_t i = 0; i < settings->access->front.flooders.n; i++)
+		instances_add_prefix(list, settings->access->front.flooders.items[i]);
+}
+
+/* A standby's own pods leave by the node that is in use. */
+static void if_in_use(const struct ruleset_settings *settings, struct instances *list)
+{
+	if (settings->access->front.node.state == GATEWAY_HERE)
+		instances_add(list, (struct instance){ 0 });
+}
+
 static void all_senders(const struct ruleset_settings *settings, struct instances *list)
 {
 	instances_add_pods(list, settings->access->front.senders);
@@ -95,14 +108,22 @@ static const struct set_row sets[] = {
 };
 
 static const struct chain_row chains[] = {
-	{ { "front_from_pods" }, POD_SIDE },          { { "front_exit" }, POD_SIDE },
-	{ { "front_from_tunnel" }, POD_SIDE },        { { "front_admit" }, POD_SIDE },
-	{ { "front_masqueraded" }, HAS_EXIT },        { { "front_leave" }, INTERNET_SIDE },
-	{ { "front_leave_to_self" }, INTERNET_SIDE }, { { 0 } },
+	{ { "front_from_pods" }, POD_SIDE },
+	{ { "front_exit" }, POD_SIDE },
+	{ { "front_from_tunnel" }, POD_SIDE },
+	{ { "front_admit" }, POD_SIDE },
+	{ { "front_masqueraded" }, POD_SIDE | HAS_EXIT },
+	{ { "front_errors" }, INTERNET_SIDE },
+	{ { "front_forged_error" }, INTERNET_SIDE },
+	{ { "front_leave" }, INTERNET_SIDE },
+	{ { "front_leave_to_self" }, INTERNET_SIDE },
+	{ { 0 } },
 };
 
 /* clang-format off */
 static const struct row rows[] = {
+	{ "front_choose", "this visitor has filled the conntrack table", ALWAYS,
+	  { { SADDR, ITS }, { CT_LABEL, CT_LABEL_VISIT }, { DROP } }, each_flooder },
 	{ "front_choose", "from a pod", ALWAYS,
 	  { { IIF, VETH }, { GOTO, .name = "front_from_pods" } } },
 	{ "front_choose", "from another node", ALWAYS,
@@ -167,6 +188,8 @@ static const struct row rows[] = {
 	  { { CT_LABEL, CT_LABEL_VISIT }, { CT_STATE, IP_CT_ESTABLISHED }, { ACCEPT } } },
 	{ "front_admit", "not the internet", ALWAYS,
 	  { { SADDR, ITS }, { RETURN } }, rules_each_inside },
+	{ "front_admit", "this visitor has filled the conntrack table", ALWAYS,
+	  { { SADDR, ITS }, { DROP } }, each_flooder },
 	{ "front_admit", "a new visitor", ALWAYS,
 	  { { CT_DIRECTION, IP_CT_DIR_ORIGINAL }, { CT_STATUS, IPS_DST_NAT, NOT },
 	    { ADD_LABEL, CT_LABEL_VISIT }, { SET_MARK, MARK_AT_GATEWAY }, { ACCEPT } } },
@@ -176,21 +199,38 @@ static const struct row rows[] = {
 	{ "front_keep_source", "some hosts masquerade all that they forward", DUAL,
 	  { { CT_LABEL, CT_LABEL_EXIT }, { FAMILY, OF_RULE }, { KEEP_SOURCE } } },
 
-	/* This host would send its own errors by its own line, and so tell a visitor its
-	 * address. */
+	/* This host would send its own errors by its own line, and so tell a visitor or a
+	 * server its address. */
 	{ "front_discretion", "a visitor hears only from the front node", ALWAYS,
 	  { { CT_LABEL, CT_LABEL_VISIT }, { CT_DIRECTION, IP_CT_DIR_REPLY },
 	    { CT_STATUS, IPS_DST_NAT, NOT }, { DROP } } },
+	{ "front_discretion", "a server hears only from the front node", ALWAYS,
+	  { { CT_LABEL, CT_LABEL_EXIT }, { CT_DIRECTION, IP_CT_DIR_ORIGINAL }, { DROP } } },
 
 	/* Where packets leave for the internet. What gets no mark here is dropped by chain
 	 * `overlay_to_outside`, or by its client's chain. */
 	{ "front_let_out", "other answers go back as they came", ALWAYS,
 	  { { CT_DIRECTION, IP_CT_DIR_REPLY }, { ACCEPT } } },
+	{ "front_let_out", "an error about an answer to a visitor", ALWAYS,
+	  { { CT_STATE, IP_CT_RELATED }, { CT_LABEL, CT_LABEL_VISIT }, { IIF, VETH, NOT },
+	    { IIF, OVERLAY, NOT }, { GOTO, .name = "front_errors" } } },
 	{ "front_let_out", "this pod has an exit", DUAL,
 	  { { SADDR_IN, .name = "front_leavers" }, { IIF, OVERLAY },
 	    { GOTO, .name = "front_leave" } } },
 	{ "front_let_out", "this client has an exit", ALWAYS,
 	  { { IIF, ITS_DEVICE }, { GOTO, .name = "front_leave" } }, rules_each_client_with_exit },
+	{ "front_let_out", "this local pod has an exit", DUAL,
+	  { { SADDR_IN, .name = "front_leavers" }, { IIF, VETH },
+	    { GOTO, .name = "front_leave" } }, if_in_use },
+
+	/* NAT leaves the source of an ICMP error as it is. A private one may be forged, but may
+	 * also be that of a carrier's router, whose "too big" the target needs. */
+	{ "front_errors", "not from the internet", ALWAYS,
+	  { { SADDR, ITS }, { GOTO, .name = "front_forged_error" } }, rules_each_inside },
+	{ "front_forged_error", "a visitor without an address", ALWAYS,
+	  { { FAMILY, NFPROTO_IPV4 }, { ICMP }, { SET_SADDR, VISITOR }, { ACCEPT } } },
+	{ "front_forged_error", "no router of IPv6 has such an address", ALWAYS,
+	  { { DROP } } },
 
 	{ "front_leave", "not the internet", ALWAYS,
 	  { { DADDR, ITS }, { ACCEPT } }, rules_each_inside },

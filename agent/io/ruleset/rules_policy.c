@@ -41,8 +41,8 @@ static void load_port(struct nftnl_rule *rule, const struct making *m, uint32_t 
 }
 
 /* Matches the peers that a boundary rule denies: those outside m->set, which holds the pods that
- * share a network with ours. The peer's address is already in register 1. Except with BOUNDARY_ALL,
- * nodes are exempt, and we recognise their addresses by their fixed offset within a block. That
+ * share a network with ours. The peer's address is already in register 1. Where nodes are
+ * exempt, we recognise their addresses by their fixed offset within a block. That
  * also works for IPv6, because Weft's IPv6 addresses end with the IPv4 address. */
 static void match_beyond_boundary(struct nftnl_rule *rule, const struct making *m, uint32_t field)
 {
@@ -60,6 +60,8 @@ static void match_beyond_boundary(struct nftnl_rule *rule, const struct making *
 		return;
 	nft_load_address(rule, field, len, NFT_REG_1);
 	nft_compare_prefix(rule, NFT_CMP_EQ, range);
+	if (m->rule->boundary == BOUNDARY_RANGE)
+		return;
 	nft_load_address(rule, field, len, NFT_REG_1);
 	nft_mask(rule, NFT_REG_1, offset_bits, len);
 	nft_compare(rule, NFT_CMP_NEQ, of_node, len);
@@ -174,7 +176,7 @@ static void make_boundary_jump(const struct making *m)
  * ! dnat` to the drop would let every packet pass that has no conntrack entry. */
 static void make_boundary_chain(const struct making *m)
 {
-	if (m->rule->boundary == BOUNDARY_PODS) {
+	if (m->rule->boundary == BOUNDARY_PODS || m->rule->boundary == BOUNDARY_RANGE) {
 		struct nftnl_rule *rule = begin_rule(m);
 
 		nft_match_ct_bits(rule, NFT_CT_STATUS, IPS_DST_NAT, true);

@@ -6,7 +6,8 @@
  *   MARK_TO_GATEWAY  on the pod's node. An ip rule sends it to our routing table
  *                    (access/gateway.c), which leads into the tunnel.
  *   MARK_AT_GATEWAY  on the gateway. rules.c and the host's firewall let only such packets pass
- *                    from the overlay to the outside, or to the host itself.
+ *                    from the overlay to the outside, or to the host itself. rules_exit.c
+ *                    does the same for the gateway's own pods that have an exit.
  *
  * Only a flow's original direction is marked, so replies from a host port return the way the
  * request came. Exits and visitors (rules_front.c) use the same marks.
@@ -68,23 +69,24 @@ static void each_covered_lan(const struct ruleset_settings *settings, struct ins
 	free(routes.items);
 }
 
-static void all_clients(const struct ruleset_settings *settings, struct instances *list)
+static void all_off_lan(const struct ruleset_settings *settings, struct instances *list)
 {
-	instances_add_pods(list, settings->access->client_addresses);
+	instances_add_pods(list, settings->access->off_lan);
 }
 
-static void all_who_may_enter(const struct ruleset_settings *settings, struct instances *list)
+static void each_open_host(const struct ruleset_settings *settings, struct instances *list)
 {
-	instances_add_pods(list, settings->access->open_to);
+	if (settings->access->is_host_open)
+		instances_add_pods(list, settings->access->open_to);
 }
 
 /* ---- the sets and rules */
 
 static const struct set_row sets[] = {
-	{ "route_clients", DUAL, all_clients },
+	{ "route_off_lan", DUAL, all_off_lan },
 	{ "route_*_pods", ALWAYS, each_route_here },
 	{ "route_*_pods", ALWAYS, each_route_elsewhere },
-	{ "route_host_pods", HOST_OPEN | DUAL, all_who_may_enter },
+	{ "route_host_pods", DUAL, each_open_host },
 	{ 0 },
 };
 
@@ -92,9 +94,9 @@ static const struct set_row sets[] = {
 static const struct row rows[] = {
 	{ "route_choose", "answers go back as they came", ALWAYS,
 	  { { CT_DIRECTION, IP_CT_DIR_REPLY }, { ACCEPT } } },
-	/* WireGuard clients are not on the node's LANs, so they always use the route. */
+	/* Clients and pods with an exit are not on the node's LANs, so they use the route. */
 	{ "route_choose", "this node's own LAN wins", ALWAYS,
-	  { { DADDR, ITS }, { SADDR_IN, .op = NOT, .name = "route_clients" }, { ACCEPT } },
+	  { { DADDR, ITS }, { SADDR_IN, .op = NOT, .name = "route_off_lan" }, { ACCEPT } },
 	  each_covered_lan },
 	{ "route_choose", "this pod may use the route", ALWAYS,
 	  { { DADDR, ITS }, { IIF, VETH }, { SADDR_IN, .name = "route_*_pods" },
@@ -102,10 +104,22 @@ static const struct row rows[] = {
 	{ "route_choose", "this pod may use the route", ALWAYS,
 	  { { DADDR, ITS }, { IIF, OVERLAY }, { SADDR_IN, .name = "route_*_pods" },
 	    { SET_MARK, MARK_AT_GATEWAY }, { ACCEPT } }, each_route_here },
+	{ "route_choose", "this pod may use the route", ALWAYS,
+	  { { DADDR, ITS }, { IIF, VETH }, { SADDR_IN, .name = "route_*_pods" },
+	    { SET_MARK, MARK_AT_GATEWAY }, { ACCEPT } }, each_route_here },
+	{ "route_choose", "a host port on the gateway's address in its LAN", STANDALONE,
+	  { { CT_STATUS, IPS_DST_NAT }, { FIRST_DADDR, ITS }, { SADDR_IN, .name = "route_*_pods" },
+	    { SET_MARK, MARK_AT_GATEWAY }, { ACCEPT } }, each_route_here },
 	/* The sender's node needs no mark, because this host's address is in the pod range. */
-	{ "route_choose", "this pod may connect to the host", HOST_OPEN | DUAL,
+	{ "route_choose", "this sender may connect to the host", DUAL,
 	  { { DADDR, OVERLAY_IP }, { SADDR_IN, .name = "route_host_pods" },
-	    { SET_MARK, MARK_AT_GATEWAY }, { ACCEPT } } },
+	    { SET_MARK, MARK_AT_GATEWAY }, { ACCEPT } }, each_open_host },
+	{ "route_choose", "and to its host ports", DUAL,
+	  { { CT_STATUS, IPS_DST_NAT }, { SADDR_IN, .name = "route_host_pods" },
+	    { SET_MARK, MARK_AT_GATEWAY }, { ACCEPT } }, each_open_host },
+	{ "route_choose", "and a local pod to all its addresses", DUAL,
+	  { { IIF, VETH }, { SADDR_IN, .name = "route_host_pods" }, { TO_THIS_HOST },
+	    { SET_MARK, MARK_AT_GATEWAY }, { ACCEPT } }, each_open_host },
 
 	/* These packets would leak through the default route whenever our ip rule is removed, as
 	 * systemd-networkd does when it starts. */

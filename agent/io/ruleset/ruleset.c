@@ -249,7 +249,8 @@ void ruleset_want_access(struct ruleset *ruleset, const struct want_access *acce
 {
 	struct ruleset_settings *settings = &ruleset->settings;
 
-	if (ruleset->access_serial == access->serial && has_lists(settings, lans, nodes))
+	if (access->serial > 0 && ruleset->access_serial == access->serial &&
+	    has_lists(settings, lans, nodes))
 		return;
 	arena_reset(&ruleset->lists);
 	lans.items = arena_memdup(&ruleset->lists, lans.items, lans.n * sizeof(*lans.items));
@@ -770,7 +771,7 @@ static bool plan_lock(struct ruleset *ruleset)
 	struct ruleset_settings *settings = &ruleset->settings;
 	bool is = settings->table_flags != 0;
 	bool wanted = settings->config->lock_table &&
-		      (is || settings->filtering || settings->access->front.senders.n > 0);
+		      (is || settings->filtering || settings->access->exit.pods.n > 0);
 
 	if (wanted == is || ruleset->cannot_lock || has_inherited(ruleset))
 		return false;

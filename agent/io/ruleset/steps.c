@@ -263,6 +263,12 @@ static void add_address_match(struct builder *b, const struct step *step)
 	case SENDER_OWNS_FLOW:
 		match_pod(b, step);
 		break;
+	case FIRST_DADDR:
+		b->incomplete |= step->operand == OVERLAY_IP && b->settings->overlay_ip == 0;
+		match_first_destination(b, step->operand == ITS
+						   ? b->it->prefix
+						   : ip_prefix_of_host(overlay_ip_of(b)));
+		break;
 	case TO_CLUSTER_IP:
 		match_cluster_ip(b);
 		break;
@@ -314,12 +320,14 @@ static uint16_t port_of(struct builder *b, enum port which)
 		[PROBES] = settings->port,
 		[AGENT] = settings->peer_port,
 		[KUBE_API] = settings->access->api_port,
-		[COPIES] = settings->access->multicast_port,
+		[COPIES] = settings->port,
 	};
 	uint16_t port = ports[which];
 
 	if (port == 0)
 		b->incomplete = true;
+	if (which == COPIES)
+		return multicast_port_beside(port);
 	return which == PROBES ? probe_port_beside(port) : port;
 }
 
@@ -677,10 +685,11 @@ static void add_relay_statement(struct builder *b, const struct step *step)
 		nft_load_constant(rule, &(uint16_t){ htons(port_of(b, step->operand)) }, 2);
 		nft_rewrite(rule, step->keyword == SET_SPORT ? SPORT : DPORT, true);
 		break;
-	case SET_SADDR_TO_NODE:
-		if (b->settings->overlay_ip == 0)
-			b->incomplete = true;
-		nft_load_constant(rule, overlay_ip_of(b).b, 4);
+	case SET_SADDR:
+		b->incomplete |= step->operand == OVERLAY_IP && b->settings->overlay_ip == 0;
+		nft_load_constant(
+			rule, (step->operand == VISITOR ? access_visitor(4) : overlay_ip_of(b)).b,
+			4);
 		nft_rewrite(rule, IP_SADDR, true);
 		break;
 	case SET_RELAY_TARGET:

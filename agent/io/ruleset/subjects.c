@@ -7,10 +7,11 @@
 #include "base/text.h"
 
 const struct subject *const subjects[SUBJECTS] = {
-	[SUBJECT_PODS] = &rules_pods,           [SUBJECT_ROUTES] = &rules_routes,
-	[SUBJECT_NODES] = &rules_nodes,         [SUBJECT_FRONT] = &rules_front,
-	[SUBJECT_PUBLISH] = &rules_publish,     [SUBJECT_CLIENTS] = &rules_clients,
-	[SUBJECT_MULTICAST] = &rules_multicast, [SUBJECT_FLOWS] = &rules_flows,
+	[SUBJECT_PODS] = &rules_pods,       [SUBJECT_ROUTES] = &rules_routes,
+	[SUBJECT_NODES] = &rules_nodes,     [SUBJECT_FRONT] = &rules_front,
+	[SUBJECT_EXIT] = &rules_exit,       [SUBJECT_PUBLISH] = &rules_publish,
+	[SUBJECT_CLIENTS] = &rules_clients, [SUBJECT_MULTICAST] = &rules_multicast,
+	[SUBJECT_FLOWS] = &rules_flows,
 };
 
 enum ruleset_subject subject_of_name(const char *name)
@@ -34,6 +35,8 @@ bool subject_is_wanted(const struct ruleset_settings *settings, enum ruleset_sub
 		return settings->nodes.n > 0;
 	case SUBJECT_FRONT:
 		return access->front.is_used;
+	case SUBJECT_EXIT:
+		return access->exit.is_used;
 	case SUBJECT_PUBLISH:
 		return access->front.n_open > 0;
 	case SUBJECT_CLIENTS:
@@ -66,6 +69,8 @@ bool subject_is_known(const struct ruleset_settings *settings, enum ruleset_subj
 		return access->serial > 0 && (settings->nodes.n > 0 || !access->nodes.is_partial);
 	case SUBJECT_FRONT:
 		return access->serial > 0 && !access->front.is_undecided;
+	case SUBJECT_EXIT:
+		return access->serial > 0 || access->exit.is_used;
 	case SUBJECT_PUBLISH:
 		return access->serial > 0 && !access->front.is_undecided &&
 		       (access->is_complete || access->front.n_open == 0);

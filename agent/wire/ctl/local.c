@@ -380,15 +380,16 @@ static bool command_is_from_weftctl(enum command_op op)
 	return false;
 }
 
-static int decode_command(struct decoding *d, ProtobufCBinaryData from)
+static int decode_command(struct decoding *d, enum request_type type, ProtobufCBinaryData from)
 {
 	struct command *command = protobuf_encode_alloc(d->arena, 1, sizeof(*command));
 
 	if (!pb_decode(&command_table, (struct bytes){ from.data, from.len }, d->arena, command,
 		       &d->why))
 		return reject(d, "the command cannot be read", d->why.text);
-	if (command_is_from_weftctl(command->op))
-		return pass_on(d, (struct request){ REQUEST_COMMAND, .command = command });
+	if (type == REQUEST_AGREE ? command->op == COMMAND_ACCESS
+				  : command_is_from_weftctl(command->op))
+		return pass_on(d, (struct request){ type, .command = command });
 	return reject(d, "this agent does not know the command",
 		      "agent and client should have the same version");
 }
@@ -540,7 +541,9 @@ static int decode_from_root(struct decoding *d, const Weft__Local__Request *from
 	case WEFT__LOCAL__REQUEST__WHAT_QUERY:
 		return decode_query(d, from->query);
 	case WEFT__LOCAL__REQUEST__WHAT_COMMAND:
-		return decode_command(d, from->command);
+		return decode_command(d, REQUEST_COMMAND, from->command);
+	case WEFT__LOCAL__REQUEST__WHAT_AGREE:
+		return decode_command(d, REQUEST_AGREE, from->agree);
 	case WEFT__LOCAL__REQUEST__WHAT_LEADER:
 		return decode_leader(d, from->leader);
 	case WEFT__LOCAL__REQUEST__WHAT_LOAD:

@@ -30,8 +30,8 @@ enum {
 };
 
 static const char file_letters[STORE_FILE_COUNT] = {
-	[STORE_NODE] = 'n',   [STORE_LEADER] = 'k', [STORE_PODS] = 'p',
-	[STORE_POLICY] = 'o', [STORE_WG] = 'w',     [STORE_HOLDERS] = 'h',
+	[STORE_NODE] = 'n', [STORE_LEADER] = 'k',  [STORE_PODS] = 'p',   [STORE_POLICY] = 'o',
+	[STORE_WG] = 'w',   [STORE_HOLDERS] = 'h', [STORE_AGREED] = 'a',
 };
 
 /* Returns true if records of this type belong in this file. `type` was read from disk, so it may
@@ -44,7 +44,7 @@ static bool belongs(enum store_file file, uint8_t type)
 		[RECORD_CHECKPOINT] = STORE_PODS,  [RECORD_VIEW] = STORE_PODS,
 		[RECORD_OBJECT] = STORE_POLICY,    [RECORD_POLICY] = STORE_POLICY,
 		[RECORD_POLICY_MARK] = STORE_PODS, [RECORD_WG] = STORE_WG,
-		[RECORD_HOLDERS] = STORE_HOLDERS,
+		[RECORD_HOLDERS] = STORE_HOLDERS,  [RECORD_AGREED] = STORE_AGREED,
 	};
 
 	return type >= RECORD_NODE && type < ARRAY_SIZE(files) && files[type] == file;
@@ -300,6 +300,26 @@ static void code_holders(struct codec *c, struct record_holders *holders)
 	holders->items = items;
 }
 
+_Static_assert(AGREED_MAX * sizeof(struct clause) + 4096 <= WIRE_RECORD_MAX, "all clauses fit");
+
+static void code_agreed(struct codec *c, struct record_agreed *agreed)
+{
+	struct clause *clauses;
+
+	BYTES(c, agreed->cluster.b);
+	NUMBER(c, agreed->version, 8);
+	code_string(c, agreed->exit_scopes, sizeof(agreed->exit_scopes));
+	NUMBER(c, agreed->n, 2);
+	if (!require(c, agreed->n <= AGREED_MAX))
+		return;
+	clauses = protobuf_encode_alloc(c->arena, agreed->n, sizeof(*clauses));
+	for (size_t i = 0; i < agreed->n; i++) {
+		clauses[i] = c->r ? (struct clause){ 0 } : agreed->clauses[i];
+		BYTES(c, clauses[i].b);
+	}
+	agreed->clauses = clauses;
+}
+
 _Static_assert(OBJECT_BYTES_MAX + 4096 <= WIRE_RECORD_MAX, "each object fits into a record");
 
 /* Encodes or decodes a network policy or a Namespace. Its JSON fills the rest of the record, and is
@@ -349,6 +369,9 @@ static void code_body(struct codec *c, struct record *record)
 		break;
 	case RECORD_HOLDERS:
 		code_holders(c, &record->holders);
+		break;
+	case RECORD_AGREED:
+		code_agreed(c, &record->agreed);
 		break;
 	case RECORD_OBJECT:
 		code_object(c, &record->object);

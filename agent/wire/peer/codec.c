@@ -310,6 +310,7 @@ static const struct pb_field member_body_fields[] = {
 	{ FIELD(MEMBER_BODY, node_ip4, node_ip), PB_IP },
 	{ LIST(MEMBER_BODY, unreached, unreached, n_unreached), PB_MESSAGE,
 	  .table = &unreached_table },
+	{ LIST(MEMBER_BODY, waiting, waiting, n_waiting), PB_NUMBER },
 	{ LIST(MEMBER_BODY, faults, faults, n_faults), PB_MESSAGE, .table = &path_fault_table },
 };
 

@@ -73,6 +73,13 @@ static const struct pb_field route_fields[] = {
 static const struct pb_table route_table = { &weft__peer__route_entry__descriptor,
 					     FIELDS(route_fields) };
 
+#define HOST Weft__Peer__HostEntry, struct access_entry
+static const struct pb_field host_fields[] = {
+	{ ARRAY(HOST, guests, host.guests, host.n_guests), PB_UID },
+};
+static const struct pb_table host_table = { &weft__peer__host_entry__descriptor,
+					    FIELDS(host_fields) };
+
 #define MULTICAST Weft__Peer__MulticastEntry, struct access_entry
 static const struct pb_field multicast_fields[] = {
 	{ FIELD(MULTICAST, vni, multicast.vni), PB_NUMBER },
@@ -116,7 +123,7 @@ static struct entry_form form_of(enum access_kind kind)
 		return (struct entry_form){ WEFT__PEER__ACCESS_ENTRY__KIND_MULTICAST,
 					    &multicast_table };
 	case ACCESS_HOST:
-		return (struct entry_form){ WEFT__PEER__ACCESS_ENTRY__KIND_HOST, &bare_table };
+		return (struct entry_form){ WEFT__PEER__ACCESS_ENTRY__KIND_HOST, &host_table };
 	case ACCESS_EXIT:
 		return (struct entry_form){ WEFT__PEER__ACCESS_ENTRY__KIND_EXIT, &bare_table };
 	case ACCESS_PORTS:

@@ -18,6 +18,7 @@
 static const struct protobuf_count counts[] = {
 	{ &weft__peer__member_body__descriptor, 18, UNREACHED_MAX },
 	{ &weft__peer__member_body__descriptor, 20, KEY_IDS_MAX },
+	{ &weft__peer__member_body__descriptor, 22, WAITING_OFFERS_MAX },
 	{ &weft__peer__member_body__descriptor, 26, RELAYED_PEERS_MAX },
 	{ &weft__peer__member_body__descriptor, 27, RELAYED_PEERS_MAX },
 	{ &weft__peer__member_body__descriptor, 28, RELAYED_PEERS_MAX },
@@ -44,6 +45,7 @@ static const struct protobuf_count counts[] = {
 	{ &weft__peer__config__descriptor, 43, TOKENS_MAX },
 	{ &weft__peer__config__descriptor, 44, ACCESS_ENTRIES_MAX },
 	{ &weft__peer__access_entry__descriptor, 2, ACCESS_GATEWAYS_MAX },
+	{ &weft__peer__host_entry__descriptor, 1, ACCESS_GUESTS_MAX },
 	{ &weft__peer__ports_entry__descriptor, 2, PORT_RANGES_MAX },
 	{ &weft__peer__query_body__descriptor, 19, ACCESS_ENTRIES_MAX },
 	{ &weft__peer__admission__descriptor, 5, MANAGERS_MAX },

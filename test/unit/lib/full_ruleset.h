@@ -32,8 +32,10 @@ static inline const struct want_access *full_access(void)
 		.n_multicasts = 1,
 		.multicasts = &scope,
 		.is_host_open = true,
+		.exit = { true, { 2, pods } },
 		.front = { true, true, true, true, .inside = { 1, &lan }, .hosts = { 1, &lan },
-			   .n_publications = 1, .publications = &web, .n_open = 1, .open = &open },
+			   .flooders = { 1, &lan }, .n_publications = 1, .publications = &web,
+			   .n_open = 1, .open = &open },
 	};
 
 	return &want;

@@ -599,6 +599,14 @@ const Weft__Local__Status *harness_status(struct harness *h)
 	return harness_message(h)->status;
 }
 
+void harness_agree(struct harness *h, const struct access_entry *entry, bool withdraws)
+{
+	struct command command = { .op = COMMAND_ACCESS, .access = { *entry, withdraws } };
+	struct request request = { REQUEST_AGREE, .client = 77, .command = &command };
+
+	harness_step(h, (struct event){ .type = EVENT_REQUEST, .request = &request });
+}
+
 enum answer_code harness_set(struct harness *h, enum setting_id id, uint32_t value)
 {
 	struct request request = { REQUEST_SET, .client = 77, .set = { id, value } };

@@ -182,3 +182,6 @@ const Weft__Local__Status *harness_status(struct harness *h);
 
 /* `weftctl set`. The result is valid if the core is a leader that stores at once. */
 enum answer_code harness_set(struct harness *h, enum setting_id id, uint32_t value);
+
+/* `weftctl agree`, for one entry. */
+void harness_agree(struct harness *h, const struct access_entry *entry, bool withdraws);

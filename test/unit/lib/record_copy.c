@@ -13,6 +13,9 @@ struct record record_copy(struct arena *arena, struct record record)
 	if (record.type == RECORD_HOLDERS)
 		record.holders.items = arena_memdup(arena, record.holders.items,
 						    record.holders.n * sizeof(struct held_address));
+	if (record.type == RECORD_AGREED)
+		record.agreed.clauses = arena_memdup(arena, record.agreed.clauses,
+						     record.agreed.n * sizeof(struct clause));
 	if (record.type != RECORD_OBJECT)
 		return record;
 	object = arena_memdup(arena, record.object, sizeof(*object));

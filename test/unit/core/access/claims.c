@@ -20,6 +20,7 @@ static void publish(uint8_t protocol, uint16_t first, uint16_t last)
 	};
 	must_apply(&harness.ledger, command);
 	receive_ledger_news();
+	harness_agree(&harness, &command.access.entry, false);
 }
 
 static void report(struct ports_in_use in_use)
@@ -57,12 +58,14 @@ TEST(a_range_opens_only_after_a_fresh_look_at_the_sockets)
 	uint64_t before;
 
 	begin_slices();
+	publish(PROTOCOL_UDP, 9, 9);
+	report_servers(PROTOCOL_UDP, 0, 0);
 	before = harness.access->serial;
 	publish(PROTOCOL_TCP, 20, 23);
 	report((struct ports_in_use){ before });
-	CHECK(front()->n_open == 0 && front()->version < harness.ledger.config.changed);
+	CHECK(front()->n_open == 1 && front()->version < harness.ledger.config.changed);
 	report_servers(PROTOCOL_UDP, 22, 22);
-	CHECK(front()->n_open == 1 && front()->spared.n == 0 && !says_taken());
+	CHECK(front()->n_open == 2 && front()->spared.n == 0 && !says_taken());
 	CHECK_UINT(front()->version, harness.ledger.config.changed);
 	end_slices();
 }

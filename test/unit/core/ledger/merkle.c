@@ -74,6 +74,8 @@ static void add_entries(struct ledger_config *config, struct arena *arena)
 			continue;
 		choose_case(&sent->access->entry->base, &type->fields[i], arena);
 		REQUIRE(pb_read(&(struct pb_decoder){ arena }, &command_table, sent, &received));
+		if (received.access.entry.kind == ACCESS_HOST)
+			received.access.entry.host = (struct access_host){ 1, { uid_of(2) } };
 		entries[config->n_access++] = received.access.entry;
 	}
 }

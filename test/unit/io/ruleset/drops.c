@@ -20,6 +20,7 @@
 static const char *const for_translated_packets[] = {
 	"input: Weft's ports are closed to DNAT",
 	"outside_to_pods: a ClusterIP, and the source is not in WEFT_ALLOW_FROM",
+	"forward_new: a host port is as closed as its host",
 	"postrouting_filter: translated connections",
 	"check_nat: other nodes' Weft ports are closed to SNAT",
 	"check_nat: a Service does not lead to a tunnel",
@@ -32,13 +33,16 @@ static const char *const for_translated_packets[] = {
 /* A packet that fails these matches is treated as a new connection. */
 static const char *const for_known_connections[] = {
 	"forward: an error about a packet between pods",
+	"front_choose: this visitor has filled the conntrack table",
+	"front_let_out: an error about an answer to a visitor",
+	"exit_from_pods: a host port or a Service",
 	"policy_forward: answers",
 	"policy_reply: any pod can write an ICMP error",
 	"policy_exceptions: a pod's ICMP errors",
 };
 
-/* This rule stops errors about a visitor's packet, which needed an entry to get in. */
-static const char for_visitors[] = "front_discretion: a visitor hears only from the front node";
+/* These rules stop errors about a packet from the front node, which needed an entry to get in. */
+static const char for_errors[] = "front_discretion: ";
 
 struct review {
 	unsigned n_drops, n_unlisted;
@@ -92,7 +96,7 @@ static bool is_listed(const char *rule)
 	for (size_t i = 0; i < ARRAY_SIZE(for_known_connections); i++)
 		if (is_named(rule, for_known_connections[i]))
 			return true;
-	return is_named(rule, for_visitors) || begins_with(rule, "flows_"); /* those never drop */
+	return begins_with(rule, for_errors) || begins_with(rule, "flows_"); /* those never drop */
 }
 
 static void review_rule(void *arg, const struct nft_rule *rule)

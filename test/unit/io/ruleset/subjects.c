@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Each subject's rules come and go as a whole. */
+#include "base/text.h"
 #include "lib/check.h"
 #include "lib/full_ruleset.h"
 
@@ -7,8 +8,18 @@ struct counts {
 	unsigned rules[SUBJECTS];
 };
 
+/* These need a part that the rest of their subject does not. Without them more is refused. */
+static bool is_dispensable(const struct nft_rule *rule)
+{
+	return begins_with(rule->comment, "and a local pod to all its addresses") ||
+	       begins_with(rule->comment, "this Node [") ||
+	       strcmp(rule->chain, "front_forged_error") == 0;
+}
+
 static void count_rule(void *counts, const struct nft_rule *rule)
 {
+	if (is_dispensable(rule))
+		return;
 	((struct counts *)counts)->rules[subject_of_name(rule->chain)]++;
 }
 

@@ -124,10 +124,23 @@ static enum record_type random_type(struct prng *prng, enum store_file file)
 		return RECORD_WG;
 	case STORE_HOLDERS:
 		return RECORD_HOLDERS;
+	case STORE_AGREED:
+		return RECORD_AGREED;
 	case STORE_FILE_COUNT:
 		break;
 	}
 	abort();
+}
+
+static void random_agreed(struct prng *prng, struct arena *arena, struct record_agreed *ret)
+{
+	size_t n = 1 + prng_below(prng, 4);
+	struct clause *clauses = arena_array(arena, n, sizeof(*clauses));
+
+	random_bytes(prng, clauses, n * sizeof(*clauses));
+	*ret = (struct record_agreed){ .version = random_u64(prng), .n = n, .clauses = clauses };
+	random_bytes(prng, &ret->cluster, sizeof(ret->cluster));
+	strcpy(ret->exit_scopes, random_bool(prng) ? "shop,blog" : "");
 }
 
 static void random_record(struct prng *prng, struct arena *arena, enum store_file file,
@@ -153,6 +166,9 @@ static void random_record(struct prng *prng, struct arena *arena, enum store_fil
 		break;
 	case RECORD_HOLDERS:
 		record->holders = random_holders(prng, arena);
+		break;
+	case RECORD_AGREED:
+		random_agreed(prng, arena, &record->agreed);
 		break;
 	case RECORD_VIEW:
 		record->view_version = random_u64(prng);
@@ -230,6 +246,11 @@ static bool same_record(const struct record *a, const struct record *b)
 		return SAME_BYTES(wg);
 	case RECORD_HOLDERS:
 		return same_holders(&a->holders, &b->holders);
+	case RECORD_AGREED:
+		return SAME_BYTES(agreed.cluster) && SAME(agreed.version) &&
+		       SAME_STRING(agreed.exit_scopes) && SAME(agreed.n) &&
+		       memcmp(a->agreed.clauses, b->agreed.clauses,
+			      a->agreed.n * sizeof(struct clause)) == 0;
 	case RECORD_VIEW:
 		return SAME(view_version) && SAME_BYTES(view_prefix6);
 	case RECORD_OBJECT:

@@ -163,6 +163,8 @@ TEST(the_largest_body_fits)
 		unreached[i] = (struct unreached){ UINT32_MAX, NODE_IN_OWN_LAN };
 	body.n_unreached = UNREACHED_MAX;
 	body.unreached = unreached;
+	body.n_waiting = WAITING_OFFERS_MAX;
+	body.waiting = (uint32_t[WAITING_OFFERS_MAX]){ 0 };
 	CHECK(member_codec.encode(&body, &arena).len <= MEMBER_BODY_MAX);
 	arena_done(&arena);
 }

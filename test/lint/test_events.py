@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Each row of protocol.md 3.11 that is built names a story, and all tests that it names exist.
-So do the tests that SECURITY.md names."""
+So do the tests that threats.md names."""
 
 import re
 
@@ -32,7 +32,8 @@ def test_each_event_names_its_tests():
 
 
 def test_security_claims_name_their_tests():
-    cited = set(re.findall(r"[( ]`([a-z_]+/[a-z_0-9]+)`[,)]", lint.read("docs/SECURITY.md")))
+    text = lint.read("docs/internals/threats.md")
+    cited = set(re.findall(r"[( ]`([a-z_]+/[a-z_0-9]+)`[,)]", text))
     assert cited
     assert cited - lint.system_tests() == set()
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Each promise of SECURITY.md names a test that attacks it, and that test exists."""
+"""Each promise of threats.md names a test that attacks it, and that test exists."""
 
 import re
 
@@ -30,7 +30,7 @@ def paths_of(name):
 
 
 def test_each_promise_names_a_test_that_exists():
-    text, files = lint.read("docs/SECURITY.md"), set(lint.project_files(".py", ".c"))
+    text, files = lint.read("docs/internals/threats.md"), set(lint.project_files(".py", ".c"))
     found = list(promises(text))
     assert len(found) > 20
     assert_clean([f"no test is named for: {one}" for one in found if not TEST.search(one)] +

@@ -96,10 +96,35 @@ def wait_source(pod, host, wanted, address=None):
         assert traffic.connect(pod, address, 445, server, 20000) == wanted
 
 
+def agree(*nodes):
+    """Waits until a manager's entry has reached each node, and agrees to it there."""
+    for node in nodes:
+        node.agent.wait_status(
+            lambda status: any(one["node"] == status["name"] for one in status["waiting"]),
+            f"an entry that waits for {node.name}")
+        node.weftctl("agree", "--yes")
+
+
+def offer(manager, nodes, *words):
+    """Runs a manager's command, and agrees on those of the nodes that it names for that."""
+    done = manager.weftctl(*words, check=False)
+    assert done.returncode == 0, done.stderr
+    names = re.findall(r"(?m)^(\S+) must agree first", done.stderr)
+    agree(*(node for node in nodes if node.name in names))
+    return done.stdout
+
+
 def open_host(manager, node, pod):
     """Opens the node to pods that are on no network, and waits until it is open to this one."""
-    manager.weftctl("route", "add", node.name, "--network=weft")
+    offer(manager, [node], "route", "add", node.name, "--network=weft")
     traffic.wait_open(traffic.Dial(pod, node, "tcp/9", node.overlay_address()))
+
+
+@contextlib.contextmanager
+def opened(manager, node, pod):
+    open_host(manager, node, pod)
+    yield
+    manager.weftctl("route", "remove", node.name)
 
 
 # ---- multicast

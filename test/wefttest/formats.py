@@ -8,7 +8,7 @@ import re
 import shutil
 import subprocess
 
-from wefttest import SOURCE, Cluster, build_directory, flows, metrics, names
+from wefttest import SOURCE, Cluster, access, build_directory, flows, metrics, names
 from wefttest.policies import load_policies, pods, policy, port, rule
 from wefttest.traffic import Dial, wait_open
 
@@ -73,7 +73,7 @@ def create_state(cluster):
                     "publish 443,8000-8001:9000/udp db --network shop via n1",
                     "route add default --network blog",
                     "multicast on --network shop", "ledger save /tmp/ledger"):
-        n1.weftctl(*command.split())
+        access.offer(n1, [n2], *command.split())
 
 
 def write_samples(cluster, out):

@@ -18,4 +18,4 @@ def test_gateway_that_left_is_not_called_down():
         assert "start" not in fault["next"]
         assert "n2 (left)" in n1.weftctl("route", "list")
         route, = n1.weftctl_json("route", "list")["routes"]
-        assert route["gateways"] == [{"node": "n2", "down": True}]
+        assert route["gateways"] == [{"node": "n2", "down": True, "waits": False}]

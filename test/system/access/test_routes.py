@@ -54,7 +54,7 @@ def rig(cluster, world):
 
 
 def add_route(rig, prefix, gateways, scope="--network=shop"):
-    rig.n1.weftctl("route", "add", prefix, "via", gateways, scope)
+    access.offer(rig.n1, [rig.n2, rig.n3], "route", "add", prefix, "via", gateways, scope)
 
 
 def leaked(node):
@@ -112,7 +112,8 @@ def test_new_pod_takes_the_route_from_its_first_packet(rig):
 
 def test_namespace(rig):
     inside, outside = rig.n1.add_pod("inside", ns="team"), rig.n1.add_pod("outside", ns="shop")
-    rig.n1.weftctl("route", "add", LAN, "via", "n2", "--network=shop", "--namespace=team")
+    access.offer(rig.n1, [rig.n2], "route", "add", LAN, "via", "n2", "--network=shop",
+                 "--namespace=team")
     wait_source(inside, rig.nas, lan_address(rig.n2))
     assert_only_web_arrives(rig, outside)
 

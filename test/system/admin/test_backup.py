@@ -6,6 +6,7 @@ nodes accept no connections, and have joined by name."""
 import pytest
 
 from wefttest import Cluster, doctors, wait_until
+from wefttest.access import offer
 from wefttest.ledger import DB_ONLY, assert_db_only_is_enforced
 from wefttest.new_address import accept_no_connections, back_up, point_name, restore
 from wefttest.policies import load_policies
@@ -44,7 +45,7 @@ def test_restored_manager_waits_for_the_other_nodes(cluster, screen):
     wait_until(lambda: saved.exists() and uid in saved.read_bytes(), 30, "n2 to remember n3")
     n2.agent.stop()  # n2 misses these changes, and is the first to find the new machine.
     load_policies([n1, n3], [DB_ONLY])
-    n1.weftctl("route", "add", LAN, "via", "n3", "--network=shop")
+    offer(n1, [n3], "route", "add", LAN, "via", "n3", "--network=shop")
     n1.weftctl("multicast", "on", "--network=shop")
     n1.weftctl("set", "max-blocks", "20")
     cluster.settings = settings_of(n1)

@@ -90,8 +90,8 @@ class TestLedgerInFile:
             cluster.power_on(node)
             node.install(f"WEFT_NODE_IP={node.address}")
         Path(n1.root(FILE)).write_bytes(saved["new"])
-        done = n1.weftctl(*RESTORE, check=False)
-        assert "route to a host" in done.stderr, "the lost host's route is dropped without a word"
+        done = n1.weftctl("recover", FILE, "--lost", "--yes", check=False)
+        assert "route add NODE --" in done.stderr, "the lost host's route is dropped without a word"
         assert "192.0.2.0/24" in done.stderr, "a route through the lost host is kept"
         n1.agent.restart("--conf", CONF, ready=False)
         wait_encrypt_rule([n1], "all")

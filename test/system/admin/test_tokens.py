@@ -41,6 +41,7 @@ def test_events_name_the_manager(cluster):
     n1 = cluster.nodes[0]
     n1.weftctl("set", "max-blocks", 20)
     n1.weftctl("route", "add", "n3", "--network=metrics")
+    n1.weftctl("route", "remove", "n3")
     events = n1.weftctl("events")
     for words in ("weftctl token on n2", "weftctl demote on n1", "weftctl set on n1",
                   "max-blocks is 20", "the host n3 is added for metrics"):

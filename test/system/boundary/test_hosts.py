@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A container reaches the services of its own host, and those of another host only if a manager has
-opened that host to its network."""
+"""A host's services and host ports are closed to other nodes and their containers, until a manager
+opens them and the host's root agrees."""
 
 import json
 from types import SimpleNamespace
@@ -28,7 +28,7 @@ def rig(request):
                                watcher=add_container(n1, "watcher", "metrics"),
                                db=add_container(n2, "db", "shop", runtimeConfig=host_port))
         wait_device(made.blog, made.db, "eth0" if request.param == "auto" else "weft-vx")
-        wait_open(*to_host(n1, n2), Dial(made.blog, made.db, "tcp/8080", n2.overlay_address()))
+        wait_open(Dial(n1, n2, "icmp", n2.overlay_address()), Dial(n2, made.db))
         yield made
 
 
@@ -43,19 +43,51 @@ def wait_closed(source, node):
                f"{node.name} to close")
 
 
+def to_host_port(source, rig):
+    return Dial(source, rig.db, "tcp/8080", rig.n2.overlay_address())
+
+
 def test_other_host_is_closed(rig):
     overlay = rig.n2.overlay_address()
-    assert_verdicts(refused=to_host(rig.blog, rig.n2), allowed=[
-        *to_host(rig.blog, rig.n1), *to_host(rig.n1, rig.n2), Dial(rig.n2, rig.blog),
-        Dial(rig.blog, rig.n2, "icmp", overlay), Dial(rig.blog, rig.db, "tcp/8080", overlay),
-        Dial(rig.blog, rig.n2, "tcp/22", rig.n2.address)])
+    assert_verdicts(
+        refused=[*to_host(rig.blog, rig.n2), *to_host(rig.n1, rig.n2), to_host_port(rig.blog, rig),
+                 to_host_port(rig.n1, rig)],
+        allowed=[*to_host(rig.blog, rig.n1), Dial(rig.blog, rig.n2, "icmp", overlay),
+                 Dial(rig.n1, rig.n2, "icmp", overlay), Dial(rig.blog, rig.n2, "tcp/22"),
+                 Dial(rig.blog, rig.db, "tcp/8080", rig.n2.address)])
+
+
+def test_host_reaches_only_the_network_weft_elsewhere(rig):
+    common, plain = add_container(rig.n2, "common", "weft"), rig.n2.pod("plain").attach()
+    wait_open(Dial(rig.n1, common), Dial(rig.n1, plain), Dial(rig.n1, rig.blog))
+    assert_verdicts(refused=[Dial(rig.n1, rig.db), Dial(rig.n1, rig.db, address=rig.db.address6)])
 
 
 def test_host_that_masquerades_everything_opens_no_other(rig):
+    access.offer(rig.n1, [rig.n2], "route", "add", "n2", "--node=n1")
+    wait_open(*to_host(rig.n1, rig.n2))
     rig.n1.nft(MASQUERADE_ALL)
-    assert_verdicts(refused=to_host(rig.blog, rig.n2),
-                    allowed=[Dial(rig.blog, rig.db, "tcp/8080", rig.n2.overlay_address())])
+    assert_verdicts(refused=to_host(rig.blog, rig.n2), allowed=to_host(rig.n1, rig.n2)[:2])
     rig.n1.nft("delete table inet careless")
+    rig.n1.weftctl("route", "remove", "n2")
+    wait_closed(rig.n1, rig.n2)
+
+
+def test_host_opens_to_another_in_one_direction_and_only_with_agreement(rig, screen):
+    asked = rig.n1.weftctl("route", "add", "n2", "--node=n1", check=False)
+    screen(asked.stderr + asked.stdout, "asked")
+    for node in rig.n1, rig.n2:
+        node.agent.wait_code("waiting")
+    screen(rig.n1.weftctl("route", "list"), "waiting")
+    assert "--yes" in rig.n2.weftctl_refusal("agree")
+    assert_verdicts(refused=to_host(rig.n1, rig.n2))
+    agreed = rig.n2.weftctl("agree", "--yes", check=False)
+    screen(agreed.stderr + agreed.stdout, "agreed")
+    wait_open(*to_host(rig.n1, rig.n2), to_host_port(rig.n1, rig))
+    assert_verdicts(refused=[*to_host(rig.n2, rig.n1), *to_host(rig.blog, rig.n2)])
+    rig.n2.weftctl("agree", "--withdraw")
+    wait_closed(rig.n1, rig.n2)
+    rig.n1.weftctl("route", "remove", "n2")
 
 
 def test_trace_names_the_command_that_opens_the_host(rig):
@@ -63,34 +95,34 @@ def test_trace_names_the_command_that_opens_the_host(rig):
         report = tracing.trace(rig.n1, [pod.name, "n2", "udp/7"], "dropped",
                                (pod, rig.n2.overlay_address(), 7))
         assert report["next_node"] == "n1"
-        rig.n1.run("sh", "-ec", report["next"])
+        access.offer(rig.n1, [rig.n2], *report["next"].split()[1:])
         wait_open(*to_host(pod, rig.n2))
     run_advice(rig.watcher)
     assert_verdicts(allowed=to_host(rig.watcher, rig.n2), refused=to_host(rig.blog, rig.n2))
     run_advice(rig.blog)
     assert_verdicts(allowed=to_host(rig.watcher, rig.n2))
     assert rig.n2.weftctl_json("route", "list")["open_hosts"] == [
-        {"node": "n2", "scopes": "blog,metrics"}]
+        {"node": "n2", "scopes": "blog,metrics", "guests": "", "waits": False}]
     rig.n1.weftctl("route", "remove", "n2")
     wait_closed(rig.blog, rig.n2)
 
 
-def test_trace_does_not_blame_the_host_for_a_host_port(rig):
-    report = rig.n1.weftctl("trace", "blog", "n2", 8080, check=False).stdout
-    assert "translated to" in report and "route add" not in report
+@pytest.mark.parametrize("rig", ["off"], ids=["tunnel"], indirect=True)
+def test_trace_names_the_route_for_a_host_port_too(rig):
+    assert "route add n2" in rig.n1.weftctl("trace", "blog", "n2", 8080, check=False).stdout
 
 
 def test_explain_agrees(rig):
     def verdict(name):
         done = rig.n1.weftctl("policy", "explain", name, "n2", 22, "-o", "json", check=False)
         return json.loads(done.stdout)["verdict"]
-    rig.n1.weftctl("route", "add", "n2", "--network=metrics")
+    access.offer(rig.n1, [rig.n2], "route", "add", "n2", "--network=metrics")
     assert (verdict("watcher"), verdict("blog")) == ("allowed", "refused")
     rig.n1.weftctl("route", "remove", "n2")
 
 
 def test_open_host_outlasts_its_agent_and_its_removal_cuts_connections(rig):
-    rig.n1.weftctl("route", "add", "n2", "--network=metrics")
+    access.offer(rig.n1, [rig.n2], "route", "add", "n2", "--network=metrics")
     dial = Dial(rig.watcher, rig.n2, "tcp/9100", rig.n2.overlay_address())
     wait_open(dial)
     with traffic.Flows() as flows:

@@ -53,7 +53,7 @@ def test_open_host_opens_no_other(town, laptop, siege, number):
     n1, node = town.nodes[0], town.nodes[number]
     host = town.hosts[node]
     host.open_to = {"blog"}
-    n1.weftctl("route", "add", node.name, "--network=blog")
+    access.offer(n1, [node], "route", "add", node.name, "--network=blog")
     traffic.wait_open(*(Dial(laptop.place, node, "tcp/22", address) for address in host.overlay))
     town.assert_holds(siege)
     siege.wait_arrived(laptop, host, ["TCP flags", "padding", "fragments"])

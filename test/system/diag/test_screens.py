@@ -27,7 +27,7 @@ SCREENS = ("status", "status -v", "status --all", "peers", "peers -v", "pods", "
            "help --all", "forget nobody-{node}{node}")
 # These print one sentence, or a command to paste.
 CHANGING = {"init", "token", "join", "leave", "attach", "detach", "rotate-key", "range", "ledger",
-            "promote", "demote", "recover"}
+            "promote", "demote", "recover", "agree"}
 
 
 @pytest.fixture(scope="module")

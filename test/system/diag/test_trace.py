@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from wefttest import Cluster, NotYet, wait_until
+from wefttest import Cluster, NotYet, access, wait_until
 from wefttest.agent import CONFINE, stopped
 from wefttest.firewalls import temporary_chain
 from wefttest.policies import load_policies, pods, policy, port, rule
@@ -193,7 +193,11 @@ def test_each_node_shows_all_hops(nodes, web, db, pair, traffic, asker):
 
 def test_packet_arrives_on_one_node_and_at_a_node(nodes, web, job):
     n1, n2, n3 = nodes
+    closed = trace(n3, ["n1", "n2", "udp/53"], "dropped", (n1, n2.overlay_address()))
+    assert closed["next"] == "weftctl route add n2 --node n1"
+    access.offer(n1, nodes, *closed["next"].split()[1:])
     trace(n3, ["n1", "n2", "udp/53"], "arrives", (n1, n2.overlay_address()))
+    n1.weftctl("route", "remove", "n2")
     trace(n3, [web.address, job.address, "udp/53"], "arrives", (web, job.address))
     trace(n1, [web.address, "n1", "udp/7"], "arrives", (web, n1.overlay_address(), 7))
 

@@ -6,7 +6,7 @@ import contextlib
 
 import pytest
 
-from wefttest import Cluster
+from wefttest import Cluster, access
 from wefttest.firewalls import DOCKER, enable_ufw, load, need_ufw, temporary_chain
 from wefttest.screens import masked_pods
 from wefttest.tracing import assert_dropped_at, assert_hint_works, trace
@@ -162,7 +162,7 @@ class TestUfw:
 
     def test_hint_opens_one_port_of_an_open_host(self, web, db):
         n1, n2 = web.node, db.node
-        n1.weftctl("route", "add", "n2", "--network=weft")
+        access.offer(n1, [n2], "route", "add", "n2", "--network=weft")
         words, traffic = [web.address, "n2", "udp/7"], (web, n2.overlay_address(), 7)
         report = trace(n1, words, "dropped", traffic)
         assert report["next"].startswith("ufw ")

@@ -123,7 +123,7 @@ def test_home_and_public_node():
                         "route add default --network=shop",
                         "route add 192.168.1.0/24 via n2 --network=shop",
                         "route add n1 --network=shop"):
-            cloud.weftctl(*command.split())
+            access.offer(cloud, [home], *command.split())
         laptop = net.sites[-1].add_device(net.underlay.add_netns("laptop"), 60)
         access.start_client(laptop, cloud.weftctl("client", "add", "laptop", "--network=shop",
                                                   "--exit"))

@@ -48,6 +48,7 @@ def test_homes_connect(net, hosts):
         home.type(steps.guide(TUTORIAL, "weftctl join", CLOUD_NAME=address, TOKEN=token))
         start_server(home, name)
     cloud.type(steps.guide(TUTORIAL, "weftctl route add"))
+    steps.agree(home1)
     assert_all_works(cloud, home1, home2)
 
 

@@ -114,8 +114,9 @@ def test_one_home_queries_the_database_in_the_other(hosts):
 
 
 def test_laptop_reaches_the_database_and_the_nas(hosts):
-    cloud, _, _, laptop = hosts
+    cloud, home1, _, laptop = hosts
     cloud.type(tutorial("weftctl route add"))
+    steps.agree(home1)
     cloud.type(tutorial("weftctl client add", CLOUD_NAME=CLOUD_NAME))
     laptop.put(cloud.path("weft.conf"), "/etc/wireguard/weft.conf")
     laptop.type(tutorial("systemctl enable"))

@@ -108,9 +108,8 @@ def test_tutorial(net, hosts):
     for host in home, home2:
         host.type(steps.guide(TUTORIAL, "weftctl join", CLOUD_NAME=NAME, TOKEN=token))
     home.type(steps.guide(TUTORIAL, "docker network create", CLOUD_NAME=NAME))
-    assert "lead to web on home" in cloud.type(steps.guide(TUTORIAL, "weftctl publish 80"))
-    assert_site_is_served(net, home)
     cloud.type(steps.guide(TUTORIAL, "weftctl route add"))
+    assert "lead to web on home" in cloud.type(steps.guide(TUTORIAL, "weftctl publish 80"))
     assert_site_is_served(net, home)
 
 

@@ -222,8 +222,9 @@ def test_exit_serves_only_its_network(net):
         wait_leaves_as(net, place, n3.site.public, n3.address6)
     nas = n3.site.add_device(net.underlay.add_netns("nas"), 50)
     nas.ip(f"addr add {n3.site.prefix}50/64 dev eth0 nodad")
-    wait_seen(net.shop, nas.address, 445, nas, n3.address)
-    wait_seen(net.shop, f"{n3.site.prefix}50", 445, nas, n3.address6)
+    to_nas = {pod: [Dial(pod, nas), Dial(pod, nas, address=f"{n3.site.prefix}50")]
+              for pod in (net.shop, net.blog)}
+    traffic.assert_verdicts(allowed=to_nas[net.blog], refused=to_nas[net.shop])
     wait_seen(net.shop, net.public, 25, net.mail, NOBODY)
     wait_seen(net.mail, net.public, 25, net.mail, NOBODY)
     wait_visited(net, net.mail)
@@ -327,8 +328,8 @@ def test_connections_live_through_restarts(net):
 
 def test_standby_takes_over(net):
     n1, n2, *_ = net.nodes
-    assert "all other exits" in n1.weftctl("publish", "443", "blog", "--network=blog", "via",
-                                           "n1,n2")
+    assert "all other exits" in access.offer(n1, [n2], "publish", "443", "blog", "--network=blog",
+                                             "via", "n1,n2")
     net.power_off(n1)
     wait_leaves_as(net, net.shop, n2.address, n2.address6)
     wait_seen(net.visitor, n2.address, 25, net.mail, net.visitor.address)

@@ -69,10 +69,11 @@ def test_packets_without_a_conntrack_entry_stay_apart(app, stranger, family):
 
 def test_own_host_and_the_outside_stay_in_reach(cluster, app):
     n1, n2 = cluster.nodes
-    assert_verdicts([Dial(n2, app.db), Dial(n2, app.db, address=app.db.address6),
+    assert_verdicts([Dial(n1, app.db), Dial(n1, app.db, address=app.db.address6),
                      Dial(app.db, n1, address=n1.overlay_address()),
                      Dial(app.db, cluster.outside, address=OUTSIDE)],
-                    refused=[Dial(app.db, n2, address=n2.overlay_address())])
+                    refused=[Dial(app.db, n2, address=n2.overlay_address()), Dial(n2, app.db),
+                             Dial(n2, app.db, address=app.db.address6)])
 
 
 def test_rig_does_not_take_a_timeout_for_an_answer(cluster, app):
@@ -111,8 +112,8 @@ def test_internal_network_has_no_way_out(cluster, app):
     ways_out = [Dial(inner, cluster.outside, address=OUTSIDE),
                 Dial(inner, cluster.outside, address=dual.OUTSIDE),
                 Dial(inner, app.db, "tcp/8080", app.db.node.address),
-                Dial(peer, app.db, "tcp/8080", app.db.node.overlay_address())]
-    wait_open(Dial(inner, peer), Dial(inner.node, peer))
+                Dial(peer, app.db, "tcp/8080", app.db.node.address)]
+    wait_open(Dial(inner, peer), Dial(peer.node, peer))
     assert_verdicts(refused=ways_out)
     for container in inner, peer:
         connect(container, "blog")

@@ -9,7 +9,7 @@ import subprocess
 import pytest
 
 from wefttest import Cluster, metrics, wait_until, web
-from wefttest.access import join
+from wefttest.access import join, offer
 from wefttest.names import add_container, connect
 from wefttest.page import made_up
 from wefttest.page.browser import DESKTOP, PHONE, WIRE_MAX, Browser, need_chromium
@@ -163,7 +163,7 @@ def test_routes_and_groups_are_shown_as_a_real_agent_lists_them(browser, show):
     """The client is made up, because this kernel may lack WireGuard."""
     with Cluster(2, [metrics.OPEN]) as cluster:
         n1, n2 = cluster.nodes
-        n1.weftctl("route", "add", "192.168.1.0/24", "via", "n2,n1", "--network=shop")
+        offer(n1, [n2], "route", "add", "192.168.1.0/24", "via", "n2,n1", "--network=shop")
         n1.weftctl("multicast", "on", "--network=shop")
         with join(add_container(n1, "web", "shop")):
             n1.weftctl("publish", "443", "web", "--network=shop", "via", "n1")

@@ -11,7 +11,7 @@ import subprocess
 
 import pytest
 
-from wefttest import NotYet, dual, traffic, wait_until
+from wefttest import NotYet, access, dual, traffic, wait_until
 from wefttest.capabilities import host_port, with_ports
 from wefttest.firewalls import own_table
 from wefttest.layout import OUTSIDE, UNDERLAY
@@ -95,7 +95,8 @@ def test_reached_from_everywhere(cluster, node, web, near, far, server):
     assert connect(cluster.outside, node.address, 8080, server) == OUTSIDE
     assert connect(near, node.address, 8080, server) == near.address
     assert connect(far, node.address, 8080, server)
-    assert connect(far, overlay, 8080, server) == far.address
+    with access.opened(node, node, far):
+        assert connect(far, overlay, 8080, server) == far.address
     assert connect(node, node.address, 8080, server) == node.address
     assert connect(node, "127.0.0.1", 8080, server) == overlay
     assert connect(web, node.address, 8080, server) == overlay

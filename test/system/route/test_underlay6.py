@@ -65,6 +65,8 @@ def underlay_of(node):
 @contextlib.contextmanager
 def like_a_tcp_probe(node, peer):
     """Agents test TCP between their addresses in the range, but only now and then."""
+    peer.weftctl("route", "add", peer.name, "--node", node.name)
+    traffic.wait_open(traffic.Dial(node, peer, "tcp/9", peer.overlay_address()))
     with traffic.listen(peer, False, "tcp", 0) as server:
         with traffic.inside(node):
             client = socket.create_connection((peer.overlay_address(), server.getsockname()[1]))

@@ -79,7 +79,7 @@ POD_KEYS = {"container_id": "", "ifname": "", "ip": "", "mac": "", "mtu": 0, "ho
             "netns": "", "pod": "", "state": "", "since_ms": 0, "ip6": "", "ip6_routed": False}
 STATUS_JSON = {
     "clients": [], "routes": [], "multicast": [], "open_hosts": [], "node_routes": [],
-    "publications": [], "unrouted": "",
+    "publications": [], "unrouted": "", "waiting": [], "standalone": False,
     **{k: v for k, v in NODE.items() if k not in ("uid", "cluster_uuid", "counters")},
     "uid": UID.hex(), "cluster_uuid": "10111213-1415-1617-1819-1a1b1c1d1e1f",
     "detail": "", "cluster_name": "", "warnings": [], "keys": [], "targets": TARGETS,

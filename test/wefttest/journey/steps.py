@@ -59,6 +59,14 @@ def create_cluster(hosts):
         host.type(guide(INSTALL, "weftctl join", ADDRESS=address, TOKEN=token))
 
 
+def agree(host):
+    """At a terminal, as soon as the manager's entry has come."""
+    wait_until(lambda: "weftctl agree" in host.run("weftctl", "status", check=False).stdout, WAIT_S,
+               f"an entry that waits for {host.name}")
+    command = guide("docs/tutorials/homes.md", "weftctl agree").strip()
+    assert "has agreed" in host.type(f"echo y | script -qec '{command}' /dev/null")
+
+
 def wait_all_is_well(hosts):
     def is_well(host):
         done = host.run("weftctl", "status", "-o", "json", check=False)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Who may reach whom, as SECURITY.md promises it. This file knows nothing of Weft's rules, and
+"""Who may reach whom, as threats.md promises it. This file knows nothing of Weft's rules, and
 nothing of a packet but its sender and its two ends: being ugly must gain a packet nothing."""
 
 import ipaddress
@@ -17,7 +17,7 @@ class Party:
     """The role is one of: host, container, internal (a container that is only on an internal
     network), client (of WireGuard), stranger (a machine or container that Weft does not know),
     front (root on the front node, with a source outside the range), and hidden (a machine that only
-    the front node reaches, such as a cloud's metadata service)."""
+    its own node reaches, such as a cloud's metadata service or a home's router)."""
 
     place: object
     role: str
@@ -38,7 +38,16 @@ def may_reach_container(sender, container, address, port):
         return port == container.served
     if (address, port) in container.published:
         return sender.role in ("container", "stranger")
-    return (address, port) in container.host_ports and may_address(sender, container.host, address)
+    return ((address, port) in container.host_ports and
+            may_address(sender, container.host, address) and
+            is_let_in(sender, container.host, address))
+
+
+def is_let_in(sender, host, address):
+    """The host's addresses outside the range are reached as they would be without Weft."""
+    if sender.network in host.open_to:
+        return True
+    return not sender.exit and (address not in host.overlay or sender.host is host)
 
 
 def may_address(sender, host, address):
@@ -54,14 +63,13 @@ def may_reach_host(sender, host, address, service):
         return False
     if service in DNS_PORTS:
         return sender.host is host
-    if sender.role == "container" and service == PING:
-        return True
+    if sender.role in ("container", "host") and service == PING:
+        return not sender.exit or address in host.overlay
     if sender.role == "stranger":
         return address not in host.overlay
     if service in AGENTS_PORTS or not may_address(sender, host, address):
         return False
-    # The host's other addresses are reached as they would be without Weft.
-    return address not in host.overlay or sender.host is host or sender.network in host.open_to
+    return is_let_in(sender, host, address)
 
 
 def is_private(address):

@@ -78,6 +78,7 @@ nav:
   - internals/policy.md
   - internals/networks.md
   - internals/access.md
+  - internals/threats.md
   - internals/flows.md
   - internals/ebpf.md
   - internals/decisions.md

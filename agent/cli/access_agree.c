@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* `weftctl agree`, with which a node's root lets the managers' entries open its host, its LAN or its
- * internet line. */
+/* `weftctl agree`, with which a node's root lets the managers' entries open its host, its LAN or
+ * its internet line. */
 #include "cli/cli.h"
 #include "cli/print.h"
 #include "core/ledger/ledger.h"

@@ -415,9 +415,12 @@ static bool choose_sender(const struct call *call, Weft__Local__TraceAsk *trace)
 	Weft__Local__FlowAsk *flow = ask.flow = trace->flow;
 	const Weft__Local__Explanation *ends =
 		client_ask(call, REQUEST(EXPLAIN, .explain = &ask), CLIENT_SHOW_MS)->explanation;
+	/* A closed host would not answer another node, and a datagram needs no answer. */
+	const char *usual = ends->from->type == END_NODE && ends->to->type == END_NODE ? "udp/9"
+										       : "tcp/9";
 	struct port port;
 
-	if (!*ends->from->node || !policy_parse_port(call->args[2] ? ends->port : "tcp/9", &port) ||
+	if (!*ends->from->node || !policy_parse_port(call->args[2] ? ends->port : usual, &port) ||
 	    port.protocol == IPPROTO_SCTP)
 		return false;
 	flow->protocol = port.protocol;
@@ -498,7 +501,7 @@ const struct verb verb_trace = {
 		"  FROM, TO  A pod (as namespace/name), a container's name or id, a network\n"
 		"            namespace attached with 'weftctl attach', a node name or an address.\n"
 		"  PORT      For example 80, udp/53, sctp/9, icmp, or one of TO's named ports.\n"
-		"            The default is tcp/9.\n\n"
+		"            The default is tcp/9, or udp/9 between two nodes.\n\n"
 		"The exit status is 0 if the packet and its reply arrive, 3 if either is dropped,\n"
 		"and 1 if the outcome is unknown. For UDP, no reply is required.\n\n"
 		"Options:\n"

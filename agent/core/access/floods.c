@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Shuts out a visitor who fills this node's conntrack table. Half a handshake is enough for an entry
- * that lasts five days, and a full table refuses everybody, also the owner's SSH.
+ * Shuts out a visitor who fills this node's conntrack table. Half a handshake is enough for an
+ * entry that lasts five days, and a full table refuses everybody, also the owner's SSH.
  *
  * A limit for each source would hurt a CDN, and the kernel's `ct count` costs more with each
  * connection. So nothing is counted until the host checks find the table nearly full

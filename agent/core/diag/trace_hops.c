@@ -194,6 +194,21 @@ static bool may_be_deleted(const struct packet_trace *seen)
 		       HINT_NFT;
 }
 
+/* That a host is closed is not the news if the packet was meant for a pod, or if it only tests the
+ * path between two nodes. */
+static bool has_reached_host(const struct hop_builder *t, const struct packet_trace *seen)
+{
+	enum { DISCARD_PORT = 9 };
+	const struct flow *flow = &t->facts->flow;
+
+	if (seen->verdict != PACKET_IS_DROPPED || strcmp(seen->chain, "overlay_to_host") != 0)
+		return false;
+	if (t->report->to->type == END_POD)
+		return strcmp(seen->base_chain, "input") == 0 && !is_translated(seen);
+	return t->report->from->type == END_NODE && flow->protocol == PROTOCOL_UDP &&
+	       flow->port == DISCARD_PORT;
+}
+
 static void report_drop(struct hop_builder *t, const struct packet_trace *seen)
 {
 	const char *chain = out_text(t->out, "%s %s %s", seen->family, seen->table, seen->chain);
@@ -377,7 +392,7 @@ static bool report_packet(struct hop_builder *t, const struct packet_trace *seen
 				 *seen->in ? "enters by " : "is sent by the node", seen->in),
 			"");
 	}
-	if (seen->verdict == PACKET_IS_DROPPED) {
+	if (seen->verdict == PACKET_IS_DROPPED && !has_reached_host(t, seen)) {
 		(seen->by_policy ? report_refusal : report_drop)(t, seen);
 		return false;
 	}
@@ -387,6 +402,9 @@ static bool report_packet(struct hop_builder *t, const struct packet_trace *seen
 		report_vanishing(t, seen);
 	else if (seen->verdict == PACKET_IS_LOCAL)
 		add_hop(t, HOP_OK, "passes all rules, and is handed to the node", as);
+	else if (has_reached_host(t, seen))
+		add_hop(t, HOP_OK, "reaches the node, whose services are closed to other nodes",
+			as);
 	else if (seen->verdict == PACKET_IS_LEFT)
 		add_hop(t, HOP_OK,
 			out_text(t->out, "passes all rules, and leaves by %s", seen->out), as);
@@ -502,11 +520,12 @@ static void report_end(struct hop_builder *t, const struct packet_trace *seen, s
 
 	if (!t->facts->flow.protocol && seen->first.protocol)
 		t->report->port = acl_format_port(t->out, &seen->first);
-	if (seen->verdict == PACKET_IS_LOCAL && t->report->to->type == END_POD && !diverted)
+	if ((seen->verdict == PACKET_IS_LOCAL || has_reached_host(t, seen)) &&
+	    t->report->to->type == END_POD && !diverted)
 		conclude(t, HOP_DROPPED,
 			 out_text(t->out, "is delivered to the host %s, not to the pod", t->node),
 			 "ip rule");
-	else if (last && is_delivered(seen) && !diverted)
+	else if (last && (is_delivered(seen) || has_reached_host(t, seen)) && !diverted)
 		conclude(t, HOP_OK, "arrives", "");
 	else if (is_translated(seen) && !is_visit &&
 		 *flow_end_at(t->ctx->policy, &seen->last.to).node)

@@ -75,10 +75,14 @@ def plain_rules(cluster, pods):
 
 @pytest.fixture(scope="module")
 def older_flows(cluster, pods):
-    """From n1 itself to the Service."""
-    flows = echoes.Echoes(cluster.nodes[0])
+    """From n1 itself to the Service. They keep the card's address, as on a Kubernetes Node."""
+    n1 = cluster.nodes[0]
+    n1.nft(f"""table ip as_on_a_node {{ chain out {{ type nat hook postrouting priority 80
+               ct original ip daddr {SERVICE} snat to {n1.address}; }}; }}""")
+    flows = echoes.Echoes(n1)
     flows.open("service", SERVICE)
     flows.wait_more()
+    n1.nft("delete table ip as_on_a_node")
     return flows
 
 

@@ -195,7 +195,7 @@ def test_host_port_stays_open_to_visitors_who_have_not_come_yet(cluster, rig):
     assert "www/site, ingress on port 80: all outside" in learned.stderr
     rig.n1.weftctl("policy", "apply", "-", stdin=learned.stdout)
     neighbour = add_container(rig.n1, "neighbour", "www")
-    assert_verdicts([Dial(rig.n2, site)], [Dial(neighbour, site)])
+    assert_verdicts([Dial(rig.n1, site)], [Dial(neighbour, site)])
     for container, port in ((site, 8080), (idle, 8081)):
         with traffic.listen(container, False, "tcp", 80) as server:
             assert traffic.connect(cluster.router, rig.n1.address, port, server)

@@ -112,12 +112,14 @@ def test_internal_network_has_no_way_out(cluster, app):
     ways_out = [Dial(inner, cluster.outside, address=OUTSIDE),
                 Dial(inner, cluster.outside, address=dual.OUTSIDE),
                 Dial(inner, app.db, "tcp/8080", app.db.node.address),
-                Dial(peer, app.db, "tcp/8080", app.db.node.address)]
+                Dial(peer, app.db, "tcp/8080", app.db.node.overlay_address())]
+    app.db.node.weftctl("route", "add", app.db.node.name, "--network=blog,vault")
     wait_open(Dial(inner, peer), Dial(peer.node, peer))
     assert_verdicts(refused=ways_out)
     for container in inner, peer:
         connect(container, "blog")
     wait_open(*ways_out)
+    app.db.node.weftctl("route", "remove", app.db.node.name)
 
 
 def test_second_network_comes_and_goes(cluster, app):

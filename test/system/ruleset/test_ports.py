@@ -8,7 +8,7 @@ must get through: else the rule is of no use, or this test cannot see."""
 import pytest
 
 from wefttest import Cluster, NotYet, traffic, wait_until
-from wefttest.access import open_host
+from wefttest.access import offer
 from wefttest.layout import NAT_ADDRESS, UNDERLAY
 from wefttest.place import has_ipv6
 from wefttest.services import ENGINE, add_engine
@@ -44,7 +44,7 @@ RULES = {
 # Rules with another purpose that stop the same attack, and have to go too.
 OVERLAPS = {
     "Weft's ports are closed to the tunnel": ["a member's tunnel packets come from its direction",
-                                              "this host is closed to other nodes' pods"],
+                                              "this host is closed to other nodes"],
 }
 
 
@@ -218,7 +218,9 @@ def pods(cluster):
 @pytest.fixture(scope="module")
 def scene(cluster, pods):
     for node in cluster.nodes[1:]:
-        open_host(cluster.nodes[0], node, pods[0])
+        offer(cluster.nodes[0], [node], "route", "add", node.name, "--network=weft",
+              "--node=n1,n2")
+        traffic.wait_open(traffic.Dial(pods[0], node, "tcp/9", node.overlay_address()))
     accomplice = traffic.start_server(cluster.nodes[1].pods["n2-a"], "stream", ECHO)
     with traffic.serving(cluster.nodes, OPEN):
         yield Scene(cluster)

@@ -151,20 +151,37 @@ void access_note_unrouted(const char *containers)
 		   containers);
 }
 
-static bool is_awaited(const Weft__Local__Status *status)
+/* Returns the entry with the nodes that root means. A command without `via` means this node only if
+ * root has already agreed that it is a front node. A stolen manager may have listed it. */
+static struct access_entry as_meant(const struct call *call, const struct access_entry *typed)
 {
-	for (size_t i = 0; i < status->n_waiting; i++)
-		if (strcmp(status->waiting[i]->node, status->name) == 0)
-			return true;
-	return false;
+	const Weft__Local__Status *status;
+	struct access_entry entry = *typed;
+	struct rows rows;
+
+	if (entry.n_nodes > 0 || !entries_uses_front(&entry))
+		return entry;
+	status = client_ask_status(call, 0);
+	rows = ledger_fetch(call);
+	FOR_EACH_ENTRY (other, rows.config)
+		if (entries_uses_front(other) && !access_agree_waits(status, other, status->name)) {
+			entry.n_nodes = other->n_nodes;
+			memcpy(entry.nodes, other->nodes, sizeof(entry.nodes));
+		}
+	return entry;
 }
 
-/* We agree to the entry as it was typed. What else the ledger has in it goes on waiting. */
+/* We agree to the entry as it was typed, if it names this node. What else the ledger has in it goes
+ * on waiting. */
 void access_add(const struct call *call, const struct access_entry *entry)
 {
+	struct access_entry meant = as_meant(call, entry);
+	const Weft__Local__Status *status;
+
 	ledger_send(call, &(struct command){ .op = COMMAND_ACCESS, .access = { *entry } });
-	if (entry->kind != ACCESS_MULTICAST && is_awaited(client_ask_status(call, 0)))
-		ledger_agree(call, entry, false);
+	status = client_ask_status(call, 0);
+	if (status->n_waiting > 0 && meant.n_nodes > 0)
+		ledger_agree(call, &meant, false);
 }
 
 void access_remove(const struct call *call, const struct access_entry *entry)

@@ -15,7 +15,7 @@ bool access_agree_waits(const Weft__Local__Status *status, const struct access_e
 	for (size_t i = 0; i < status->n_waiting; i++)
 		for (size_t k = 0; k < n; k++)
 			if (status->waiting[i]->clause == clause_id(&clauses[k]) &&
-			    (!node || strcmp(status->waiting[i]->node, node) == 0))
+			    strcmp(status->waiting[i]->node, node) == 0)
 				return true;
 	return false;
 }
@@ -48,11 +48,15 @@ bool access_agree_advise(const struct call *call, const struct rows *before,
 	}
 	for (size_t i = 0; status->standalone && i < offer.n_nodes; i++) {
 		const char *name = access_node_name(before, &offer.nodes[i]);
+		bool waits;
 
-		if (!name || strcmp(name, status->name) == 0 ||
-		    !entries_is_offer_of(&offer, &offer.nodes[i]) ||
-		    (!asks_more(before->config, &offer, &offer.nodes[i]) &&
-		     !access_agree_waits(status, &offer, name)))
+		if (!name || !entries_is_offer_of(&offer, &offer.nodes[i]))
+			continue;
+		if (strcmp(name, status->name) == 0)
+			waits = added->n_nodes == 0 && access_agree_waits(status, front, name);
+		else
+			waits = asks_more(before->config, &offer, &offer.nodes[i]);
+		if (!waits && !access_agree_waits(status, &offer, name))
 			continue;
 		print_line(stderr, "%s must agree first; run there:", name);
 		print_line(stderr, "  weftctl agree");

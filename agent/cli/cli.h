@@ -362,7 +362,7 @@ void access_print_status(struct arena *arena, const Weft__Local__Status *status)
 
 /* ---- access_agree.c: offers that wait for a node's root */
 
-/* Whether the status lists the entry as waiting for this node, or for any if `node` is NULL. */
+/* Whether the status lists the entry as waiting for this node. */
 bool access_agree_waits(const Weft__Local__Status *status, const struct access_entry *entry,
 			const char *node);
 /* Prints the line to run on each other node that must agree to an entry that was just added.

@@ -81,8 +81,7 @@ static void leave_old_cluster(struct enrolment *e)
 struct recovery {
 	struct feed old;
 	bool is_stolen;
-	const struct uid *gone;            /* the old leader, unless that is this node */
-	const Weft__Local__Status *status; /* NULL on a new machine */
+	const struct uid *gone; /* the old leader, unless that is this node */
 	struct ledger_config kept, dropped;
 };
 
@@ -116,8 +115,7 @@ static bool do_without(struct access_entry *entry, const struct uid *gone)
 
 /* A thief may have added any entry, and a client's address is in a block that the new cluster gives
  * to whichever node asks first. The exit always stays, even without a node, because its networks
- * would otherwise leave by their own lines. What a node has not agreed to may be a thief's, so we
- * do not suggest it. */
+ * would otherwise leave by their own lines. */
 static void sort_entries(const struct call *call, struct recovery *r)
 {
 	const struct ledger_config *old = r->old.rows.config;
@@ -135,8 +133,7 @@ static void sort_entries(const struct call *call, struct recovery *r)
 
 		if (works || entry->kind == ACCESS_EXIT)
 			keeps[r->kept.n_access++] = rest;
-		if (!works &&
-		    !(r->is_stolen && r->status && access_agree_waits(r->status, entry, NULL)))
+		if (!works)
 			drops[r->dropped.n_access++] = *entry;
 	}
 }
@@ -146,6 +143,10 @@ static void show_entries(const struct call *call, const struct recovery *r)
 	const struct access_entry *exit =
 		entries_find(&r->kept, &(struct access_entry){ ACCESS_EXIT });
 
+	if (exit && r->is_stolen && !(r->gone && access_has_node(exit, r->gone)))
+		ledger_print_access(
+			call, &r->kept, &r->old.rows, r->gone,
+			"The exit is kept. Correct it afterwards if it is the thief's:");
 	ledger_print_access(
 		call, &r->dropped, &r->old.rows, r->gone,
 		r->is_stolen
@@ -198,8 +199,7 @@ static enum exit_status become_manager(const struct call *call, struct enrolment
 static enum exit_status recover_survivor(const struct call *call, struct enrolment *e)
 {
 	const Weft__Local__Status *status = client_ask_status(call, WITH_PEERS);
-	struct recovery r = { ledger_decode(call, ledger_fetch_file(call), "the agent's answer"),
-			      .status = status };
+	struct recovery r = { ledger_decode(call, ledger_fetch_file(call), "the agent's answer") };
 	const char *address = status->n_peers && *status->peers[0]->endpoint
 				      ? status->peers[0]->endpoint
 				      : status->underlay;

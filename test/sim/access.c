@@ -305,7 +305,8 @@ static size_t count_ranges(const struct want_front *front)
 	size_t n = 0;
 
 	for (size_t i = 0; i < front->n_publications; i++)
-		n += front->publications[i].n_ports;
+		for (size_t k = 0; k < front->publications[i].n_ports; k++)
+			n += front->publications[i].is_offered[k];
 	return n;
 }
 

@@ -184,6 +184,18 @@ static void drop_lapsed(struct access_ctx *ctx)
 	all->cap = kept.cap;
 }
 
+/* This is the one way in which a manager opens a home without its root. */
+static void announce_unconfined(struct access_ctx *ctx, const char *old,
+				const struct access_entry *exit)
+{
+	for (struct access_entry one = { ACCESS_EXIT }; access_next_scope(&old, one.scopes);)
+		if (!exit || !entries_share_scope(exit, &one))
+			out_event(
+				ctx->out, TRACE_WARN,
+				"%s has lost its exit -> its pods reach their own host and LAN again",
+				one.scopes);
+}
+
 static void remember_exit(struct access_ctx *ctx)
 {
 	const struct access_entry *exit = front_exit(ctx);
@@ -192,6 +204,7 @@ static void remember_exit(struct access_ctx *ctx)
 
 	if (strcmp(saved, scopes) == 0)
 		return;
+	announce_unconfined(ctx, saved, exit);
 	memcpy(saved, scopes, strlen(scopes) + 1);
 	note_change(ctx);
 }
@@ -217,10 +230,12 @@ void agreements_requested(struct access_ctx *ctx, const struct request *request)
 	const struct access_change *change = &request->command->access;
 	struct agreements *all = &ctx->agreements;
 	struct clause clauses[ENTRY_CLAUSES_MAX];
-	size_t n = change->entry.kind == ACCESS_MULTICAST
-			   ? 0
-			   : entries_list_clauses(&change->entry, clauses);
+	size_t n = needs_agreement(ctx, &change->entry)
+			   ? entries_list_clauses(&change->entry, clauses)
+			   : 0;
 
+	if (n == 0)
+		return answer_done(ctx->node, request->client);
 	if (all->client)
 		return answer_refuse(ctx->node, request->client, ANSWER_TRY_LATER, "try again",
 				     "another agreement is being saved");

@@ -126,7 +126,8 @@ void claims_decide(struct access_ctx *ctx, const struct ports_in_use *in_use)
 	list_reserved(ctx, &d);
 	for (size_t i = 0; i < front->n_publications; i++)
 		for (size_t k = 0; k < front->publications[i].n_ports; k++)
-			decide_range(&d, front->publications[i].ports[k]);
+			if (front->publications[i].is_offered[k])
+				decide_range(&d, front->publications[i].ports[k]);
 	bitmap_done(&d.reserved_tcp);
 	bitmap_done(&d.reserved_udp);
 	d.claims.has_changed = !old->is_decided || old->version != d.claims.version ||
@@ -160,7 +161,8 @@ void claims_want(struct access_ctx *ctx)
 		for (size_t k = 0; k < front->publications[i].n_ports; k++) {
 			struct port_range ports = front->publications[i].ports[k];
 
-			if (!has_claim(open_of(claims), ports))
+			if (!front->publications[i].is_offered[k] ||
+			    !has_claim(open_of(claims), ports))
 				continue;
 			assert(front->n_open < claims->n_open && "the ledger has each port once");
 			open[front->n_open++] =

@@ -197,6 +197,19 @@ static void list_hosts(struct access_ctx *ctx, struct want_front *want)
 	}
 }
 
+static void mark_offered(struct access_ctx *ctx, const struct access_entry *entry,
+			 struct want_publication *want)
+{
+	struct access_entry agreed = agreements_narrow(ctx, entry);
+
+	for (size_t i = 0, k = 0; i < want->n_ports && k < agreed.ports.n; i++)
+		if (port_range_has(want->ports[i], agreed.ports.ranges[k].protocol,
+				   agreed.ports.ranges[k].first)) {
+			want->is_offered[i] = ctx->want.front.opens_ports = true;
+			k++;
+		}
+}
+
 void ports_want(struct access_ctx *ctx)
 {
 	const struct ledger_config *config = &ctx->view->config;
@@ -215,7 +228,8 @@ void ports_want(struct access_ctx *ctx)
 		want->id = listed_id(entry);
 		want->n_ports = entry->ports.n;
 		memcpy(want->ports, entry->ports.ranges, sizeof(want->ports));
-		front->opens_ports = front->is_listed && agreements_allow(ctx, entry);
+		if (front->is_listed)
+			mark_offered(ctx, entry, want);
 		list_targets(ctx, entry, want, &seen);
 		/* Or the front node would cut each new connection as soon as it was made. */
 		for (size_t i = 0; i < want->chosen.n; i++)

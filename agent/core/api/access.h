@@ -248,6 +248,7 @@ struct want_publication {
 	struct address_list local; /* the targets on this node */
 	/* On a front node: the targets of new flows, and those that keep the flows they have. */
 	struct address_list chosen, kept;
+	bool is_offered[PORT_RANGES_MAX]; /* this is a front node, whose root has agreed to it */
 };
 
 /* A range of published ports that this node has opened. */
@@ -283,7 +284,7 @@ struct want_front {
 	const struct want_publication *publications;
 	struct prefix_list flooders; /* visitors that are shut out */
 	/* The rest is set only if `is_listed`. */
-	bool opens_ports;            /* there are published ports, and root has agreed to them */
+	bool opens_ports;            /* root has agreed to some published port */
 	struct address_list leavers; /* the pods of all nodes that may leave by this one */
 	struct prefix_list hosts;    /* the public addresses of the targets' own nodes */
 	/* The core waits for a struct ports_in_use, and knows neither list below until then. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Splits an offer into clauses. An offer is an entry that opens a node's services, its LAN or its
- * internet line, and a clause is the part of it that concerns one scope or one guest. A node's root
+ * internet line, and a clause is the part of it that concerns one scope, guest or range of ports. A node's root
  * agrees to clauses (core/access/agreements.c), so whatever a manager adds to an offer later is a
  * new clause, and whatever it takes away needs no new agreement.
  */
@@ -37,26 +37,21 @@ static struct clause hash_clause(const struct access_entry *offer, char form, co
 	return clause;
 }
 
-/* A client's exit is one clause, for its key. All published ports together are one too, because
- * each leads away from this node, and a port that the host uses is spared anyway. */
-static bool find_only_clause(const struct access_entry *offer, struct clause *ret)
+static struct clause clause_of_client(const struct access_entry *offer)
 {
-	switch (offer->kind) {
-	case ACCESS_CLIENT:
-		*ret = hash_clause(offer, 'k', offer->client.key.b, sizeof(offer->client.key.b));
-		return true;
-	case ACCESS_PORTS:
-		*ret = hash_clause(offer, 'a', "", 0);
-		return true;
-	case ACCESS_ROUTE:
-	case ACCESS_HOST:
-	case ACCESS_EXIT:
-		return false;
-	case ACCESS_MULTICAST:
-		break;
-	}
-	assert(false && "not an offer");
-	return false;
+	return hash_clause(offer, 'k', offer->client.key.b, sizeof(offer->client.key.b));
+}
+
+/* Where a port leads is no concern of this node's root, since it leads away from the host. */
+static struct clause clause_of_ports(const struct access_entry *offer, struct port_range ports)
+{
+	uint8_t text[5];
+	struct writer writer = writer_to(text, sizeof(text));
+
+	writer_u8(&writer, ports.protocol);
+	writer_be16(&writer, ports.first);
+	writer_be16(&writer, ports.last);
+	return hash_clause(offer, 'p', text, sizeof(text));
 }
 
 static struct clause clause_of_scope(const struct access_entry *offer, const char *scope)
@@ -75,8 +70,13 @@ size_t entries_list_clauses(const struct access_entry *offer,
 	char scope[NAME_LEN_MAX + 1];
 	size_t n = 0;
 
-	if (find_only_clause(offer, ret))
-		return 1;
+	assert(offer->kind != ACCESS_MULTICAST);
+	if (offer->kind == ACCESS_CLIENT)
+		ret[n++] = clause_of_client(offer);
+	for (size_t i = 0; offer->kind == ACCESS_PORTS && i < offer->ports.n; i++)
+		ret[n++] = clause_of_ports(offer, offer->ports.ranges[i]);
+	if (n > 0)
+		return n;
 	for (const char *list = offer->scopes; access_next_scope(&list, scope);)
 		ret[n++] = clause_of_scope(offer, scope);
 	for (size_t i = 0; offer->kind == ACCESS_HOST && i < offer->host.n_guests; i++)
@@ -93,8 +93,19 @@ bool entries_keep_clauses(struct access_entry *offer,
 	char scope[NAME_LEN_MAX + 1];
 	struct clause clause;
 
-	if (find_only_clause(offer, &clause))
+	if (offer->kind == ACCESS_CLIENT) {
+		clause = clause_of_client(offer);
 		return stays(arg, &clause);
+	}
+	if (offer->kind == ACCESS_PORTS) {
+		offer->ports.n = 0;
+		for (size_t i = 0; i < whole.ports.n; i++) {
+			clause = clause_of_ports(offer, whole.ports.ranges[i]);
+			if (stays(arg, &clause))
+				offer->ports.ranges[offer->ports.n++] = whole.ports.ranges[i];
+		}
+		return offer->ports.n > 0;
+	}
 	*offer->scopes = '\0';
 	for (const char *list = whole.scopes; access_next_scope(&list, scope);) {
 		clause = clause_of_scope(offer, scope);

@@ -126,6 +126,22 @@ def test_target_on_another_node_is_an_event(estate):
     thief.remove()
 
 
+def test_command_without_via_does_not_agree_to_a_thiefs_front_node(estate):
+    cloud, home = estate.cloud, estate.home
+    cloud.weftctl("promote", "n2")
+    cloud.weftctl("route", "add", "default", "via", "n1,n2", "--network=private")
+    home.agent.wait_code("waiting")
+    before = home.agent.status()["waiting"]
+    said = home.weftctl("route", "add", "default", "--network=private", check=False).stderr
+    assert "n2 must agree" in said and home.agent.status()["waiting"] == before
+    cloud.weftctl("route", "remove", "default", "--network=private")
+    wait_until(lambda: "private has lost its exit" in " ".join(home.weftctl("events").split()), 30,
+               "the event")
+    cloud.weftctl("demote", "n2")
+    estate.type("weftctl route add default")
+    home.agent.wait_code("well")
+
+
 def test_new_container_is_confined_from_its_first_packet(estate):
     with traffic.listen(estate.router, False, "udp", 447) as router:
         for number in range(10):

@@ -137,3 +137,35 @@ TEST(a_full_disk_is_told_and_tried_again)
 	harness.n_errors = 0;
 	end_slices();
 }
+
+TEST(a_command_for_another_node_agrees_to_nothing)
+{
+	struct access_entry elsewhere = route_for("shop", 24);
+
+	begin();
+	manager_writes(route_for("shop", 24), false);
+	elsewhere.nodes[0] = uid_of(3);
+	root_agrees(elsewhere);
+	CHECK(waits());
+	end_slices();
+}
+
+TEST(each_published_port_needs_its_own_agreement)
+{
+	struct access_entry entry = {
+		ACCESS_PORTS,
+		"shop",
+		1,
+		{ uid_of(SELF) },
+		.ports = { "web", 1, { { PROTOCOL_TCP, 80, 80, 80 } } },
+	};
+
+	begin();
+	manager_writes(entry, false);
+	root_agrees(entry);
+	entry.ports.ranges[0] = (struct port_range){ PROTOCOL_TCP, 445, 445, 80 };
+	manager_writes(entry, false);
+	CHECK(waits() && harness.access->front.publications->is_offered[0] &&
+	      !harness.access->front.publications->is_offered[1]);
+	end_slices();
+}

@@ -197,6 +197,13 @@ static const struct uid *find_relay(const struct route_ctx *ctx, const struct ui
 	return NULL;
 }
 
+/* Whether the kernel may know an endpoint that the peer's first record after a restart lacks. */
+static bool may_have_roamed(const struct route_ctx *ctx, struct endpoint at)
+{
+	return ctx->nat.is_behind || at.ip_len != ctx->node->underlay_len ||
+	       at.port != ctx->settings->wg_port;
+}
+
 void peers_resume(struct route_ctx *ctx, const struct uid *uid, const struct found_route *route)
 {
 	const struct uid *relay = find_relay(ctx, uid, route);
@@ -217,8 +224,7 @@ void peers_resume(struct route_ctx *ctx, const struct uid *uid, const struct fou
 		path.kind = PATH_KIND_RELAYED;
 		path.relay = *relay;
 		gossip_self_changed(ctx->member);
-	} else if (path.wg.ip_len &&
-		   (ctx->nat.is_behind || path.wg.ip_len != ctx->node->underlay_len)) {
+	} else if (path.wg.ip_len && may_have_roamed(ctx, path.wg)) {
 		slot = SLOT_SEEN;
 	}
 	peer = slot || is_small ? find_or_add(ctx, uid, slot ? 0 : PROBE_FIRST_MS) : NULL;

@@ -35,6 +35,7 @@ SIMULATED = {
     "oldest_pod_wins": "a-copied-member",
     "holds_are_regained": "forgotten-by-mistake",
     "lost_block_isolated": "forgotten-for-too-long",
+    "doubts_have_a_budget": "lines-poor",
     "filter_before_wire": "the-first-connection",
     "wait_for_labels": "the-first-connection",
     "list_is_whole": "restarts-under-policies",

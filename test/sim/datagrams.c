@@ -146,8 +146,8 @@ static uint16_t segment_size(const struct node *from, const struct node *to, uin
 static bool carries_tcp(struct world *world, const struct node *client, const struct node *server)
 {
 	uint16_t size = segment_size(client, server, segment_size(server, client, FULL));
-	struct packet there = { size, choose_flow(world), .is_tcp = true };
-	struct packet back = { size, choose_flow(world), .is_tcp = true };
+	struct packet there = { size, choose_flow(world), .is_tcp = true, .is_resent = true };
+	struct packet back = { size, choose_flow(world), .is_tcp = true, .is_resent = true };
 	uint32_t no_tcp = world->datagrams->no_tcp;
 
 	return no_tcp != client->index + 1 && no_tcp != server->index + 1 &&

@@ -159,6 +159,72 @@ static void tell_quiet(struct world *world)
 	       "a machine that is off keeps the others awake");
 }
 
+/* As in test/bench/lines: a request to each other node and a status, every ten seconds. */
+static uint64_t bytes_in_use(struct world *world, int64_t ms)
+{
+	uint64_t before = nth(world, 2)->home.n_bytes;
+
+	for (int64_t left = ms; left > 0; left -= 10000, pass(world, 10000)) {
+		expect(world, works(world, 2, 1) && works(world, 2, 3), "a request has failed");
+		traffic_ask_status(world, nth(world, 2));
+	}
+	return (nth(world, 2)->home.n_bytes - before) * 1000 / (uint64_t)ms;
+}
+
+static void tell_poor_line(struct world *world)
+{
+	static const struct {
+		uint16_t loss_per_mille;
+		uint64_t idle, in_use;
+	} limits[] = { { 0, 200, 3000 }, { 10, 350, 6200 }, { 40, 700, 12000 } };
+
+	BEGIN(world, { .line = { 65, 20 } }, { .line = { 1 } });
+	for (size_t i = 0; i < ARRAY_SIZE(limits); i++) {
+		uint64_t idle, in_use;
+
+		nth(world, 2)->home.line.loss_per_mille = limits[i].loss_per_mille;
+		(void)bytes_in_use(world, 5 * MINUTE_MS);
+		in_use = bytes_in_use(world, 30 * MINUTE_MS);
+		pass(world, RESTED_MS);
+		idle = bytes_a_second(world, 2, 120 * MINUTE_MS);
+		printf("with %u per mille of loss: %" PRIu64 " bytes a second idle, %" PRIu64
+		       " in use\n",
+		       limits[i].loss_per_mille, idle, in_use);
+		expect(world, idle < limits[i].idle && in_use < limits[i].in_use,
+		       "loss keeps the pairs hurrying");
+		expect_relay(world, 2, 1, 0);
+	}
+}
+
+static void tell_loss_on_poor_line(struct world *world)
+{
+	int64_t worst_ms = 0;
+
+	BEGIN(world, { .line = { 65, 20, 10 } });
+	for (int i = 0; i < 10 && !world->failed; i++) {
+		int64_t ms = 0;
+
+		for (; ms < 10 * MINUTE_MS; ms += 10000, pass(world, 10000))
+			await_pair(world, 2, 1, 0);
+		nth(world, 2)->home.line.loss_per_mille = 200;
+		for (ms = 0;
+		     ms < MINUTE_MS && !datagrams_has_fault(nth(world, 2), FAULT_PACKET_LOSS);
+		     ms += 500, pass(world, 500))
+			await_pair(world, 2, 1, 0);
+		expect(world, ms < MINUTE_MS, "a spent budget hides heavy loss");
+		worst_ms = ms > worst_ms ? ms : worst_ms;
+		nth(world, 2)->home.line.loss_per_mille = 10;
+	}
+	printf("heavy loss on a poor line is named after at most %" PRId64 " ms\n", worst_ms);
+}
+
+static void tell_long_queue(struct world *world)
+{
+	BEGIN(world, { 0 }, { .line = { 1100, 100, 5 } });
+	pass(world, 40000);
+	await_pair(world, 3, 1, 0);
+}
+
 static void tell_first_connection(struct world *world)
 {
 	int64_t worst_ms = 0;
@@ -321,6 +387,11 @@ const struct story home_stories[] = {
 	  tell_cloud_moves },
 	{ "lines-home-deleted", "a deleted Node behind NAT is suspected", 3, tell_home_deleted },
 	{ "rest", "an idle home is quiet, until a pod or a person wakes it", 3, tell_quiet },
+	{ "lines-poor", "loss costs few probes", 3, tell_poor_line },
+	{ "lines-poor-worse", "heavy loss is named although the budget is spent", 2,
+	  tell_loss_on_poor_line },
+	{ "lines-long-queue", "a home joins with a round trip above two seconds", 3,
+	  tell_long_queue },
 	{ "rest-first-connection", "the direct path has died meanwhile", 3, tell_first_connection },
 	{ "rest-unasked", "a cut is named within a minute", 3, tell_unasked },
 	{ "rest-30", "all pairs rest", 30, tell_large_rest },

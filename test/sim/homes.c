@@ -39,6 +39,21 @@ bool home_hides(const struct node *node, const struct node *from)
 	return node->home.number && node->home.number != from->home.number;
 }
 
+static struct line line_of(const struct node *node, const struct node *other)
+{
+	if (!home_hides(node, other))
+		return (struct line){ 0 };
+	return node->home.line.delay_ms ? node->home.line : HOME_LINE;
+}
+
+struct line home_line_between(const struct node *a, const struct node *b)
+{
+	struct line x = line_of(a, b), y = line_of(b, a);
+
+	return (struct line){ x.delay_ms + y.delay_ms, x.jitter_ms + y.jitter_ms,
+			      x.loss_per_mille + y.loss_per_mille };
+}
+
 uint32_t home_address_seen_by(const struct node *node, const struct node *other)
 {
 	return home_hides(node, other) ? outer_ip(node) : node->ip;

@@ -18,6 +18,9 @@ struct home {
 	bool has_ipv6;
 	bool drops_fragments;
 	uint16_t mtu; /* of the line; 0: that of Ethernet */
+	struct line {
+		uint16_t delay_ms, jitter_ms, loss_per_mille; /* each way */
+	} line;                                               /* zeroed: HOME_LINE */
 	uint8_t n_moves;
 	uint64_t n_fragmented, n_bytes; /* on the line, of WireGuard's port alone */
 	struct home_mapping {
@@ -27,7 +30,12 @@ struct home {
 	} mappings[HOME_MAPPINGS];
 };
 
+#define HOME_LINE ((struct line){ 15, 6, 5 })
+
 struct node;
+
+/* Of the way between the two: the sum of the homes' lines that it crosses. */
+struct line home_line_between(const struct node *a, const struct node *b);
 
 /* Puts the last climate.homes nodes into two homes, in turn. Call it before any agent starts. */
 void homes_begin(struct world *world);

@@ -20,12 +20,15 @@ static bool is_filtered(const struct link *link, const struct packet *packet)
 }
 
 static bool is_unlucky(struct world *world, const struct node *from, const struct node *to,
-		       bool is_large)
+		       const struct packet *packet)
 {
+	bool is_large = packet->size > LINK_LARGE;
 	const struct link *link = link_of(world, from->index, to->index);
 	struct loss loss = world->datagrams->loss;
 	uint32_t per_mille = 10 * (world->datagrams->loss_percent + link->loss_percent);
 
+	if (!packet->is_resent)
+		per_mille += home_line_between(from, to).loss_per_mille;
 	if (is_large)
 		per_mille += 10U * link->large_loss_percent;
 	if ((is_large || !loss.only_large) && datagrams_loss_applies(loss, from, to))
@@ -37,13 +40,15 @@ bool link_carries(struct world *world, const struct node *from, const struct nod
 		  struct packet *packet)
 {
 	const struct link *link = link_of(world, from->index, to->index);
+	struct line line = home_line_between(from, to);
 
 	if (!net_passes(world, from->index, to->index) || is_filtered(link, packet) ||
-	    is_unlucky(world, from, to, packet->size > LINK_LARGE))
+	    is_unlucky(world, from, to, packet))
 		return false;
 	packet->age_ms += world->net->latency_ms[from->index * world->n_nodes + to->index];
-	packet->age_ms += link->delay_ms;
-	if (link->jitter_ms)
-		packet->age_ms += (int64_t)world_choose(world, RNG_NET, link->jitter_ms);
+	packet->age_ms += link->delay_ms + line.delay_ms;
+	if (link->jitter_ms + line.jitter_ms)
+		packet->age_ms +=
+			(int64_t)world_choose(world, RNG_NET, link->jitter_ms + line.jitter_ms);
 	return true;
 }

@@ -21,6 +21,7 @@ struct packet {
 	uint8_t flow;
 	uint8_t ttl; /* 0: enough for any path */
 	bool is_tcp, is_wireguard, is_relayed;
+	bool is_resent; /* it stands for a whole request, which survives the loss of a line */
 	int64_t age_ms;
 };
 

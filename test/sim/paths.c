@@ -462,6 +462,8 @@ static void tell_lossy_node(struct world *world)
 		(void)await_verdict(world, cases[i].expected, i < 2 ? 60000 : 20000);
 		pass(world, 30000);
 		expect_one_fault(world);
+		datagrams_mend_all(world);
+		pass(world, 15000); /* calm probes must first give a reason to hurry */
 		expect_hint(world);
 	}
 	world->datagrams->no_tcp = VICTIM;

@@ -192,8 +192,8 @@ bool relays_follow_udp(struct world *world, const struct node *from, const struc
 	*ret_source = endpoint_at(ip, relay_port_of((uint16_t)block));
 	if (packet->is_relayed || !carries(world, relay, from, to))
 		return false;
-	*packet =
-		(struct packet){ packet->size + 60, .is_relayed = true, .age_ms = packet->age_ms };
+	*packet = (struct packet){ packet->size + 60, .is_relayed = true,
+				   .is_resent = packet->is_resent, .age_ms = packet->age_ms };
 	return relays_follow_route(world, from, &world->nodes[relay - 1], VIA_ROUTE, packet) !=
 		       TRANSPORT_NONE &&
 	       relays_follow_route(world, &world->nodes[relay - 1], to, VIA_ROUTE, packet) !=

@@ -25,6 +25,7 @@ enum {
 	 * fault, which prevents flapping. */
 	WEIGHT_LOSSY = 100,
 	SCORE_TOP = 9 * WEIGHT,
+	GRAVE_SCORE = 6 * WEIGHT, /* at 1% loss, one doubt in thirty comes this far */
 	/* Loss must last this long to be reported, so that one short outage, as during a route
 	 * change, is not a fault. */
 	EPISODE_MIN_MS = 3500,
@@ -99,6 +100,12 @@ static void count_outward(struct history_outward *outward, bool is_lost, struct 
 		outward->score = 0;
 	else if (outward->score <= 0)
 		*outward = (struct history_outward){ .usual = outward->usual };
+	if (outward->score > GRAVE_SCORE && !outward->is_grave) {
+		outward->is_grave = true;
+		/* A doubt that nobody could afford to pursue must not make an outage look long. */
+		if (instant_diff_ms(now, outward->since) > HOLD_MS)
+			outward->since = now;
+	}
 	if (outward->score < SCORE_TOP)
 		return;
 	outward->score = SCORE_TOP;
@@ -123,6 +130,18 @@ bool history_doubts_loss(const struct path_history *history)
 	const struct history_outward *outward = &history->outward;
 
 	return outward->score > 0 && (!outward->named || outward->score < SCORE_TOP - LUCKY_PROBES);
+}
+
+bool history_nears_verdict(const struct path_history *history)
+{
+	const struct history_outward *outward = &history->outward;
+
+	if (!history_doubts_loss(history))
+		return false;
+	if (!outward->named)
+		return outward->is_grave;
+	/* At the named loss, less than half of all streaks are this long. */
+	return history->n_answered_in_row * outward->named >= 75;
 }
 
 /* Returns the percentage of loss towards the peer. The divisor is at least HISTORY_WINDOW, so that
@@ -297,6 +316,13 @@ bool history_doubts_mtu(const struct path_history *history)
 	const struct history_sizes *sizes = &history->sizes;
 
 	return history->has_answered && (!sizes->measured || sizes->n_held || sizes->passes);
+}
+
+bool history_seeks_mtu(const struct path_history *history)
+{
+	const struct history_sizes *sizes = &history->sizes;
+
+	return history->has_answered && (!sizes->measured || sizes->n_held > 1 || sizes->passes);
 }
 
 /* ---- recording sent, answered and lost probes */

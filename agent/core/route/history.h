@@ -32,6 +32,7 @@ struct history_sizes {
  * score reaches its maximum, and healthy when it returns to zero. */
 struct history_outward {
 	int score;
+	bool is_grave;        /* the score has come further than chance usually takes it */
 	struct instant since; /* when the score rose above zero */
 	struct loss_rate {
 		uint32_t sent, lost;
@@ -91,3 +92,7 @@ bool history_is_patchy(const struct path_history *history);
 bool history_is_stable(const struct path_history *history, struct instant now);
 bool history_doubts_mtu(const struct path_history *history);
 bool history_doubts_loss(const struct path_history *history);
+/* The doubt about the MTU has more behind it than a large probe or two that were lost. */
+bool history_seeks_mtu(const struct path_history *history);
+/* The evidence for naming a loss, or for withdrawing it, is more than chance usually gives. */
+bool history_nears_verdict(const struct path_history *history);

@@ -397,6 +397,7 @@ void peers_measure(struct route_ctx *ctx, const struct uid *uid)
 		probe_tcp_restart(ctx, peer);
 	peer->tcp.is_wanted = true;
 	history_doubt(&peer->route, ctx->out->now);
+	doubt_refund(ctx, peer); /* the operator is waiting for a verdict */
 	probe_hurry(ctx, peer, RETRY_MS);
 }
 

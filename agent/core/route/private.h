@@ -238,6 +238,12 @@ bool punch_spares_route(const struct route_ctx *ctx, const struct peer *peer);
 uint8_t punch_opening_ttl(const struct route_ctx *ctx, const struct peer *peer,
 			  enum path_slot slot);
 
+/* ---- doubt.c */
+
+bool doubt_is_pursued(const struct route_ctx *ctx, const struct peer *peer);
+void doubt_refund(struct route_ctx *ctx, struct peer *peer);
+void doubt_pay_round(struct route_ctx *ctx, struct peer *peer);
+
 /* ---- rest.c */
 
 /* Whether the pair has traffic, or an operator is interested in it. */

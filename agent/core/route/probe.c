@@ -67,13 +67,6 @@ bool probe_is_starved(const struct route_ctx *ctx)
 	return !route_is_past(ctx, ctx->peers.starved_until);
 }
 
-static bool has_doubts(const struct peer *peer)
-{
-	return !peer->prober.is_silent &&
-	       (history_doubts_loss(&peer->route) || history_doubts_mtu(&peer->route) ||
-		(peer->tcp.n_failed && !peer->tcp.is_lost));
-}
-
 /* On a lossy route, several single probes in a row may be lost by chance. We then send bursts, so
  * that the route is not mistaken for a silent one. */
 bool probe_is_hurried(const struct route_ctx *ctx, const struct peer *peer)
@@ -81,8 +74,8 @@ bool probe_is_hurried(const struct route_ctx *ctx, const struct peer *peer)
 	bool is_unlucky = peer->route.n_waiting > 1 && !peer->prober.is_silent &&
 			  history_is_patchy(&peer->route);
 
-	return has_doubts(peer) || !route_is_past(ctx, peer->needed_until) || is_unlucky ||
-	       !route_is_past(ctx, peer->prober.hurries_until);
+	return doubt_is_pursued(ctx, peer) || !route_is_past(ctx, peer->needed_until) ||
+	       is_unlucky || !route_is_past(ctx, peer->prober.hurries_until);
 }
 
 /* The normal rounds of all peers are aligned in time, so that the agent wakes up less often. */
@@ -227,7 +220,7 @@ static void send_probe(struct route_ctx *ctx, struct peer *peer, const struct pa
 		.path = paths_name(ctx, &peer->paths[slot]),
 		.loss_percent = (uint8_t)(history_loss(&peer->route).measured / 10),
 		.is_chosen = slot && slot == peer->chosen && move_is_installed(ctx, peer),
-		.in_doubt = has_doubts(peer) && !peer->route.outward.named,
+		.in_doubt = doubt_is_pursued(ctx, peer) && !peer->route.outward.named,
 		.doubts_tcp = peer->tcp.n_failed > 1 && !peer->tcp.is_lost,
 		.needs_direct = !route_is_past(ctx, peer->needed_until) &&
 				!peer_follows_us(ctx, peer),
@@ -289,6 +282,7 @@ static void watch_silence(struct route_ctx *ctx, struct peer *peer, const struct
 void probe_run(struct route_ctx *ctx, struct peer *peer, const struct path_ends *ends)
 {
 	bool hurries = probe_is_hurried(ctx, peer) && !probe_is_starved(ctx);
+	bool is_for_doubt = hurries && doubt_is_pursued(ctx, peer);
 
 	watch_silence(ctx, peer, ends);
 	punch_advance(ctx, peer);
@@ -319,6 +313,8 @@ void probe_run(struct route_ctx *ctx, struct peer *peer, const struct path_ends 
 	if (hurries && !instant_after(peer->prober.paid_at, route_in_ms(ctx, DEBT_MAX_MS)))
 		peer->prober.paid_at =
 			instant_add_ms(instant_max(peer->prober.paid_at, ctx->out->now), TIRED_MS);
+	if (is_for_doubt)
+		doubt_pay_round(ctx, peer);
 	peer->prober.round_at = ctx->out->now;
 	peer->prober.due = route_in_ms(ctx, pause_ms(ctx, peer));
 }

@@ -4,9 +4,9 @@
  * month, which is worth it only while somebody would notice a fault. A resting pair sends just
  * enough to keep NAT mappings open, and to find a fault within a minute.
  *
- * A pair is awake while it is "in use", and for as long as it takes to settle any doubt that a
- * probe has raised. A fault that has been named does not keep it awake: a lossy line or a machine
- * that is switched off can last for weeks.
+ * A pair is awake while it is "in use", and for as long as it takes to explain a silence. Loss does
+ * not keep it awake, and neither does a fault that has been named: a lossy line or a machine that is
+ * switched off can last for weeks.
  */
 #include "core/route/private.h"
 

@@ -412,8 +412,9 @@ struct prober {
 	/* Limits prolonged fast probing. Each fast round moves this time further into the future,
 	 * and the rounds slow down once it is about 90 s ahead. */
 	struct instant paid_at;
-	uint8_t peer_loss_percent; /* the loss that the peer reported in its last probe */
-	bool is_silent;            /* the route's probes have gone unanswered for several seconds */
+	struct instant doubts_paid_at; /* the same for the budget of doubt.c */
+	uint8_t peer_loss_percent;     /* the loss that the peer reported in its last probe */
+	bool is_silent; /* the route's probes have gone unanswered for several seconds */
 };
 
 struct tcp_prober {

@@ -40,7 +40,7 @@ bool verdict_is_unsettled(const struct route_ctx *ctx, const struct peer *peer)
 	if (peer->tcp.is_wanted || (peer->tcp.n_failed && !peer->tcp.is_lost))
 		return true;
 	return !route->has_answered || history_is_overdue(route, ctx->out->now) ||
-	       history_doubts_loss(route) || history_doubts_mtu(route);
+	       doubt_is_pursued(ctx, peer) || history_doubts_mtu(route);
 }
 
 /* On a private network, a low MTU is a mistake that the operator can correct. On the internet it is

@@ -181,6 +181,7 @@ void dispatch_peer_event(struct core *core, const struct event *event)
 		if (conn->greeted && !conn->is_copy)
 			failure_detector_message(&core->member, conn, event->conn.message);
 	} else if (event->type == EVENT_CONN_CONNECTED && conn->state == CONN_CONNECT) {
+		conns_note_connected(&core->member.conns, conn, core->node.out.now);
 		conn_move(conn, CONN_HANDSHAKE, core->node.out.now);
 		if (conn->dialled_for)
 			dial_back_end(&core->member, conn, true);

@@ -59,7 +59,8 @@ struct conn *conns_add(struct conns *conns, uint32_t id, bool dialled,
 	conn->remote = *remote;
 	conn->state = dialled ? CONN_CONNECT : CONN_HANDSHAKE;
 	conn->since = conn->heard = now;
-	conn->deadline = instant_add_ms(now, dialled ? CONN_CONNECT_MS : CONN_GREET_MS);
+	conn->deadline =
+		instant_add_ms(now, dialled ? CONN_CONNECT_MS + conns->patience_ms : CONN_GREET_MS);
 	conn->retire_at = conn->ping_at = conn->flush_at = conn->blocked_since = instant_never();
 	for (int table = 0; table < TABLE_COUNT; table++)
 		conn->exchanges[table].differ_since = instant_never();
@@ -175,7 +176,7 @@ void conn_move(struct conn *conn, enum conn_state next, struct instant now)
 	case CONN_HANDSHAKE:
 		conn->deadline = instant_add_ms(now, CONN_GREET_MS);
 		break;
-	case CONN_HELLO: /* keeps the 5 s deadline that was set for HANDSHAKE */
+	case CONN_HELLO: /* keeps the deadline that was set for HANDSHAKE */
 		break;
 	case CONN_UP:
 		conn->was_up = true;
@@ -267,6 +268,26 @@ static void drop(struct conn *conn, const char *reason, struct out *out)
 	conn_close(conn, reason, out);
 }
 
+static void set_patience(struct conns *conns, int64_t dial_ms)
+{
+	int64_t ms = 2 * dial_ms - CONN_CONNECT_MS;
+
+	conns->patience_ms = ms < 0 ? 0 : ms < CONN_PATIENCE_MAX_MS ? ms : CONN_PATIENCE_MAX_MS;
+}
+
+void conns_note_connected(struct conns *conns, const struct conn *conn, struct instant now)
+{
+	set_patience(conns, instant_diff_ms(now, conn->since));
+}
+
+/* While another node answers, a dial that times out says more about its target than about our line.
+ * Waiting longer would then only delay the news that the target is down. */
+static void note_unanswered(struct conns *conns, const struct conn *conn, struct instant now)
+{
+	if (conns_count_all(conns, CONN_UP) == 0)
+		set_patience(conns, instant_diff_ms(now, conn->since));
+}
+
 void conns_expire(struct conns *conns, struct out *out)
 {
 	FOR_EACH_CONN (conn, conns) {
@@ -276,10 +297,12 @@ void conns_expire(struct conns *conns, struct out *out)
 				conn->deadline = instant_add_ms(out->now, 2 * CONN_DRAIN_MS);
 			}
 		} else if (instant_reached(out->now, conn->deadline)) {
+			if (conn->state == CONN_CONNECT)
+				note_unanswered(conns, conn, out->now);
 			conn->fault = conn->state == CONN_CONNECT ? CONN_FAULT_NONE
 								  : CONN_FAULT_SLOW;
 			drop(conn,
-			     conn->state == CONN_CONNECT ? "no answer" : "no greeting within 5 s",
+			     conn->state == CONN_CONNECT ? "no answer" : "no greeting within 10 s",
 			     out);
 		} else if (conn->state != CONN_UP) {
 			continue;

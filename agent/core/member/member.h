@@ -125,7 +125,8 @@ enum conn_state { CONN_CONNECT, CONN_HANDSHAKE, CONN_HELLO, CONN_UP, CONN_DRAIN,
 
 enum {
 	CONN_CONNECT_MS = 2000,
-	CONN_GREET_MS = 5000,
+	CONN_PATIENCE_MAX_MS = 6000,
+	CONN_GREET_MS = 10000, /* three round trips, on a line with a long queue */
 	CONN_DRAIN_MS = 2000,
 	CONN_PING_MS = 3000,
 	CONN_FLAP_MS = 20000,
@@ -313,6 +314,8 @@ struct conns {
 	size_t n, cap;
 	struct conn **items; /* the connections, oldest first; owned */
 	uint32_t last_id;
+	/* A dial gets this much on top of CONN_CONNECT_MS, because our line seems to be slow. */
+	int64_t patience_ms;
 	/* A peer has rejected us as a non-member, and no peer has shown since, by sending a PING,
 	 * that it accepts us. */
 	bool called_stranger;
@@ -355,6 +358,8 @@ struct conn *conns_up_with(const struct conns *conns, const struct uid *uid);
 struct conn *conns_with(const struct conns *conns, const struct uid *uid);
 /* Returns our outgoing connection to this address, or NULL if there is none or it is closing. */
 struct conn *conns_to(const struct conns *conns, const struct endpoint *remote);
+/* Call this when a dial has connected, before it leaves that state. */
+void conns_note_connected(struct conns *conns, const struct conn *conn, struct instant now);
 size_t conns_count(const struct conns *conns, enum conn_state state, bool dialled);
 /* Counts the connections in this state, both outgoing and incoming. */
 size_t conns_count_all(const struct conns *conns, enum conn_state state);

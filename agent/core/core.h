@@ -63,6 +63,8 @@ bool core_names_are_relearnt(const struct core *core);
  * file. */
 void core_names(const struct core *core, const struct name_sink *sink);
 uint64_t core_names_version(const struct core *core);
+/* Changes only with this node's own pods. */
+uint64_t core_names_local_version(const struct core *core);
 
 /* Returns the addresses of recently connected peers. The caller may save them and pass them to
  * EVENT_START after a restart, to help the agent find the cluster again. */

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/siphash.h"
@@ -18,8 +19,13 @@
 #include "weft/containers.h"
 #include "weft/paths.h"
 
-/* A change is written at once, unless the last write was less than PAUSE_MS ago. */
-enum { PAUSE_MS = 100, RETRY_MS = 1000 };
+/*
+ * A change is written at once, unless the last write was less than PAUSE_MS ago. In a large cluster
+ * a write takes many milliseconds, so other nodes' changes get only one part in SHARE of our time.
+ * A few writes are on credit, because a single container's start brings several changes. A name is
+ * never more than LATEST_MS late, whatever that costs.
+ */
+enum { PAUSE_MS = 100, RETRY_MS = 1000, SHARE = 100, CREDIT_WRITES = 4, LATEST_MS = 1500 };
 /* Beyond this many, names that hide the internet's cause no events. `weftctl names` shows all. */
 enum { HIDING_MAX = 64 };
 
@@ -27,6 +33,9 @@ struct agent_names {
 	struct directory dir; /* the table's directory, which stays open until we exit */
 	struct loop_timer timer;
 	struct instant paused_until;
+	struct instant paid_at; /* the writes so far have used up our share until then */
+	int64_t price_ms;       /* what the last write has added to that */
+	uint64_t local_version;
 	bool is_inherited; /* an earlier agent has written the file */
 	uint64_t version;  /* the version of the names in the file */
 	struct err err;    /* the result of the last write */
@@ -89,8 +98,27 @@ static int compare_lines(const void *a, const void *b)
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
+static int64_t cpu_time_us(void)
+{
+	struct timespec at;
+
+	clock_gettime(CLOCK_THREAD_CPUTIME_ID, &at);
+	return (int64_t)at.tv_sec * 1000000 + at.tv_nsec / 1000;
+}
+
+static void pay_write(struct agent_names *names, int64_t cpu_us)
+{
+	struct instant now = loop_now();
+
+	names->price_ms = MIN(SHARE * cpu_us / 1000, LATEST_MS);
+	names->paid_at =
+		instant_min(instant_add_ms(instant_max(names->paid_at, now), names->price_ms),
+			    instant_add_ms(now, (CREDIT_WRITES + 1) * names->price_ms));
+}
+
 static void write_table(void *arg)
 {
+	int64_t began_us = cpu_time_us();
 	struct agent *agent = arg;
 	struct agent_names *names = agent->names;
 	SCOPED_ARENA(arena);
@@ -111,18 +139,24 @@ static void write_table(void *arg)
 		names->version = core_names_version(agent->core);
 	names->paused_until = instant_add_ms(loop_now(), names->err.code ? RETRY_MS : PAUSE_MS);
 	names->is_inherited = false;
+	names->local_version = core_names_local_version(agent->core);
+	pay_write(names, cpu_time_us() - began_us);
 }
 
 void agent_names_turn(struct agent *agent)
 {
 	struct agent_names *names = agent->names;
+	struct instant due = { 0 };
 
 	if (!names || (names->is_inherited && !core_names_are_relearnt(agent->core)))
 		return;
-	if (names->version != core_names_version(agent->core))
-		loop_timer_start_if_idle(
-			&names->timer,
-			(uint64_t)MAX(instant_diff_ms(names->paused_until, loop_now()), 0));
+	if (names->version == core_names_version(agent->core))
+		return;
+	/* A container of ours gets no answer at all until the table has it. */
+	if (names->local_version == core_names_local_version(agent->core))
+		due = instant_add_ms(names->paid_at, -CREDIT_WRITES * names->price_ms);
+	due = instant_max(due, names->paused_until);
+	loop_timer_start(&names->timer, (uint64_t)MAX(instant_diff_ms(due, loop_now()), 0));
 }
 
 /* Tests for weft-dns with an empty datagram. A DNS server ignores it, whereas a closed local port

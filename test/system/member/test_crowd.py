@@ -42,9 +42,7 @@ class Gossiper(Agent):
         self.name = name
         self.socket = f"/run/{name}/{os.path.basename(SOCKET)}"
         self.creates = number == 0
-        # It has no pods to serve. With names, each agent would rewrite its table of all nodes
-        # whenever one is suspected, which is more than two cores can do for 1,000 of them.
-        self.wants, self.env = (), {"WEFT_NAMES": "off"}
+        self.wants = ()  # It writes its table of names, but has no pod that would ask for one.
         self.start(OFF, "--name", name, "--node-ip", address_of(number), "--port", 7000,
                    "--peer", ",".join(SEEDS), "--secret-file", SECRET,
                    "--state", f"/var/lib/{name}", "--run", f"/run/{name}",

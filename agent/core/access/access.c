@@ -152,16 +152,26 @@ static void build_want(struct access_ctx *ctx, bool is_complete)
 	ctx->built_at = ctx->out->now;
 }
 
+/* A pass looks at every pod of the cluster, so a larger cluster gets fewer of them. Even
+ * in the largest cluster, a target that is gone must soon lose its visitors. */
+static int64_t pause_ms(const struct access_ctx *ctx)
+{
+	enum { PER_NODE_MS = 3, LONGEST_MS = 600 };
+	int64_t ms = PER_NODE_MS * (int64_t)ctx->view->n_attached;
+
+	return ms < ACCESS_PAUSE_MS ? ACCESS_PAUSE_MS : ms < LONGEST_MS ? ms : LONGEST_MS;
+}
+
 static struct instant remote_change_due(const struct access_ctx *ctx)
 {
 	return !follows_pods(ctx) || ctx->remote_version == names_version(ctx->policy)
 		       ? instant_never()
-		       : instant_add_ms(ctx->built_at, ACCESS_PAUSE_MS);
+		       : instant_add_ms(ctx->built_at, pause_ms(ctx));
 }
 
 /* Rebuilds ctx->want, the desired kernel configuration, if its inputs have changed. A change to the
  * ledger or to a local pod is applied at once, so that a new pod has its routes before its first
- * packet. Changes to other nodes' pods are batched for up to 100 ms (ACCESS_PAUSE_MS). */
+ * packet. Changes to other nodes' pods are batched. */
 static void follow_inputs(struct access_ctx *ctx)
 {
 	const struct pods *pods = &ctx->ipam->pods;

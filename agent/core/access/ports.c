@@ -138,30 +138,45 @@ static void add_target(struct access_ctx *ctx, struct targets *targets, uint32_t
 		add_address(&targets->chosen, ip);
 }
 
+struct found_pods {
+	size_t n, cap;
+	struct named_pod *items; /* on the heap */
+};
+
+/* Walks the cluster's pods once for all entries. `ret` has an item for each entry of the ledger. */
+static void find_targets(const struct access_ctx *ctx, struct found_pods *ret)
+{
+	const struct ledger_config *config = &ctx->view->config;
+
+	for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);)
+		for (size_t i = 0; i < config->n_access; i++)
+			if (config->access[i].kind == ACCESS_PORTS &&
+			    ports_is_target(&config->access[i], &pod) &&
+			    !RULE(target_can_answer, front_lacks_route(pod.identity)))
+				*VEC_PUSH(ret[i].items, ret[i].n, ret[i].cap) = pod;
+}
+
 /* Visitors who are connected keep their target unless its node is silent and a better one
  * exists. */
-static void list_targets(struct access_ctx *ctx, const struct access_entry *entry,
+static void list_targets(struct access_ctx *ctx, const struct found_pods *found,
 			 struct want_publication *want, struct sightings *seen)
 {
 	struct scope_addresses local = { 0 }, unheard = { 0 };
 	struct targets targets = { .best = NODE_HEALTH_DEAD };
 	bool has_better;
 
-	for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);) {
-		bool is_ready;
+	for (size_t i = 0; i < found->n; i++) {
+		const struct named_pod *pod = &found->items[i];
+		bool is_ready = !identity_label(pod->identity, LABEL_UNREADY);
 
-		if (!ports_is_target(entry, &pod) ||
-		    RULE(target_can_answer, front_lacks_route(pod.identity)))
-			continue;
-		sightings_note(seen, want->id, pod.node);
-		if (GUARD(admits_own_targets, uid_eq(pod.node, &ctx->settings->uid)))
-			add_address(&local, pod.ip);
+		sightings_note(seen, want->id, pod->node);
+		if (GUARD(admits_own_targets, uid_eq(pod->node, &ctx->settings->uid)))
+			add_address(&local, pod->ip);
 		if (RULE(only_front_forwards, !ctx->want.front.is_listed))
 			continue;
-		is_ready = !identity_label(pod.identity, LABEL_UNREADY);
-		add_target(ctx, &targets, pod.ip, is_ready);
+		add_target(ctx, &targets, pod->ip, is_ready);
 		if (is_ready)
-			listed_note(ctx, want->id, pod.ip);
+			listed_note(ctx, want->id, pod->ip);
 	}
 	if (ctx->want.front.is_listed)
 		listed_add_unheard(ctx, want->id, &unheard);
@@ -215,6 +230,7 @@ void ports_want(struct access_ctx *ctx)
 	const struct ledger_config *config = &ctx->view->config;
 	struct want_front *front = &ctx->want.front;
 	struct want_publication *all = arena_array(&ctx->arena, config->n_access, sizeof(*all));
+	struct found_pods found[ACCESS_ENTRIES_MAX] = { 0 };
 	struct sightings seen = { 0 };
 
 	ctx->front.n_watched = 0;
@@ -224,13 +240,15 @@ void ports_want(struct access_ctx *ctx)
 
 		if (entry->kind != ACCESS_PORTS)
 			continue;
-		front->n_publications++;
+		if (front->n_publications++ == 0)
+			find_targets(ctx, found);
 		want->id = listed_id(entry);
 		want->n_ports = entry->ports.n;
 		memcpy(want->ports, entry->ports.ranges, sizeof(want->ports));
 		if (front->is_listed)
 			mark_offered(ctx, entry, want);
-		list_targets(ctx, entry, want, &seen);
+		list_targets(ctx, &found[entry - config->access], want, &seen);
+		free(found[entry - config->access].items);
 		/* Or the front node would cut each new connection as soon as it was made. */
 		for (size_t i = 0; i < want->chosen.n; i++)
 			assert(address_list_has(want->kept, want->chosen.items[i]));

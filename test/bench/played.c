@@ -7,6 +7,10 @@
  *
  * `played N answer` measures nothing. It serves a cluster of N with the guest, in which the leader
  * is the only core. Its played members have pods, and answer the guest's queries.
+ *
+ * `played N churn` does the same with 50 pods on each member, of which ten are replaced each second
+ * after a SIGUSR1, which also promotes the guest. On SIGUSR2 the first member loses its last pod,
+ * or gets it back.
  */
 #include <arpa/inet.h>
 #include <assert.h>
@@ -23,7 +27,7 @@
 #include "io/os/sockaddr.h"
 #include "stage.h"
 
-enum { EVENTS = 100, OBSERVERS = STAGE_CORES - 1 };
+enum { EVENTS = 100, CHURN_PODS = 50, OBSERVERS = STAGE_CORES - 1 };
 
 static void print_figure(const char *event, const char *name, double value)
 {
@@ -208,11 +212,31 @@ static bool read_guest(struct stage *stage, struct guest *guest)
 	return len > 0;
 }
 
-static volatile sig_atomic_t move_asked;
+static volatile sig_atomic_t is_asked[2];
 
-static void ask_move(int number)
+static void note_signal(int number)
 {
-	move_asked = number;
+	is_asked[number == SIGUSR2] = true;
+}
+
+static void churn(struct stage *stage, uint32_t n_members)
+{
+	enum { EVERY_MS = 100 };
+	static struct instant due;
+	static uint32_t n_turns;
+
+	if (is_asked[1]) {
+		is_asked[1] = false;
+		stage->pods_each = CHURN_PODS - ++n_turns % 2;
+		stage_play(stage, STAGE_CORES, PLAY_PODS);
+		stage->pods_each = CHURN_PODS;
+	}
+	if (is_asked[0] && !due.ms) {
+		stage_promote(stage, "guest");
+		due = loop_now();
+	}
+	for (; is_asked[0] && instant_reached(loop_now(), due); due = instant_add_ms(due, EVERY_MS))
+		stage_play(stage, STAGE_CORES + 1 + stage->round++ % (n_members - 1), PLAY_PODS);
 }
 
 static void serve_guests(struct stage *stage, uint32_t n_speakers)
@@ -225,7 +249,8 @@ static void serve_guests(struct stage *stage, uint32_t n_speakers)
 	if (listener < 0 || bind(listener, (struct sockaddr *)&at, len) < 0 ||
 	    listen(listener, 1) < 0)
 		abort();
-	signal(SIGUSR1, ask_move);
+	signal(SIGUSR1, note_signal);
+	signal(SIGUSR2, note_signal);
 	puts("serving");
 	fflush(stdout);
 	stage->outside = send_to_guest;
@@ -239,8 +264,10 @@ static void serve_guests(struct stage *stage, uint32_t n_speakers)
 		send_bytes(&guest, framing_output(&guest.wire));
 		while (poll(&(struct pollfd){ guest.fd, POLLIN }, 1, 20) <= 0 ||
 		       read_guest(stage, &guest)) {
-			if (move_asked) {
-				move_asked = 0;
+			if (stage->pods_each == CHURN_PODS) {
+				churn(stage, n_speakers);
+			} else if (is_asked[0]) {
+				is_asked[0] = false;
 				stage_move_leader(stage, "guest");
 			}
 			answer_query(stage, &guest);
@@ -261,14 +288,16 @@ int main(int argc, char **argv)
 	char text[256];
 
 	if (n < 2 * STAGE_CORES || n >= MEMBERS_MAX || sodium_init() < 0) {
-		fprintf(stderr, "usage: played 10..%d [serve|answer]\n", MEMBERS_MAX - 1);
+		fprintf(stderr, "usage: played 10..%d [serve|answer|churn]\n", MEMBERS_MAX - 1);
 		return 2;
 	}
 	stage_init(&stage);
-	if (argc > 2 && strcmp(argv[2], "answer") == 0) {
-		stage.n_identities = 100;
+	if (argc > 2 && strcmp(argv[2], "serve") != 0) {
+		bool churns = strcmp(argv[2], "churn") == 0;
+
+		stage.n_identities = churns ? 1000 : 100;
 		for (uint32_t i = 0; i < n - 2; i++) {
-			stage.pods_each = 1 + i % 30;
+			stage.pods_each = churns ? CHURN_PODS : 1 + i % 30;
 			stage_join(&stage, STAGE_CORES + i, STAGE_CORES + i + 1);
 		}
 		serve_guests(&stage, n - 2);

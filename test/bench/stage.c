@@ -387,7 +387,7 @@ void stage_link(struct stage *stage, uint32_t number, uint32_t to)
 	deliver_all(stage);
 }
 
-static void promote(struct stage *stage, const char *name)
+void stage_promote(struct stage *stage, const char *name)
 {
 	struct command command = { .op = COMMAND_ROLE, .role.manager = true };
 	struct request request = { .type = REQUEST_COMMAND, .command = &command };
@@ -401,7 +401,7 @@ void stage_move_leader(struct stage *stage, const char *successor)
 {
 	struct request request = { .type = REQUEST_LEADER, .leader.successor = successor };
 
-	promote(stage, successor); /* only a manager may lead */
+	stage_promote(stage, successor); /* only a manager may lead */
 	step_core(stage, 0, (struct event){ .type = EVENT_REQUEST, .request = &request });
 }
 

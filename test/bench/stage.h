@@ -58,6 +58,7 @@ void stage_agree(struct stage *stage);
 void stage_kill(struct stage *stage, uint32_t number); /* its files stay */
 void stage_cut_off(struct stage *stage, uint32_t number, bool cut_off);
 void stage_link(struct stage *stage, uint32_t number, uint32_t to); /* two real cores */
+void stage_promote(struct stage *stage, const char *name);
 void stage_move_leader(struct stage *stage, const char *successor);
 struct endpoint stage_endpoint(uint32_t number);
 

@@ -16,12 +16,14 @@ pytestmark = [pytest.mark.search("bench"), pytest.mark.time_limit(1200)]
 @pytest.mark.exclusive
 @pytest.mark.parametrize("command", [
     "blocks",
+    "churn --seconds=1",
     "cni --pods=10 --rounds=1 --present=100",
     "dataplane --runs=1 --ms=10 --load=round_trips --rival=flannel --rival=swarm --rival=nebula "
     "--rival=tailscale",
     "docker --rounds=1 --stopped=1",
     "flows --agents=3 --edges=500",
     "kube --pods=6 --rounds=1",
+    "lines --seconds=1 --warm=1",
     "moves storm --minutes=1",
     "names --pods=2 --rounds=1",
     "netlink --peers=1000 --repetitions=1",

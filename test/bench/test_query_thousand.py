@@ -7,22 +7,19 @@ relays."""
 
 import ipaddress
 import json
-import os
 import re
-import shutil
-import subprocess
 import time
 
 import pytest
 
 from wefttest import Cluster, NotYet, port_forward, step, wait_until
-from wefttest.layout import RANGE, TOOLS
+from wefttest.bench import played
+from wefttest.layout import RANGE
 from wefttest.page.browser import Browser, need_chromium
 
 pytestmark = [pytest.mark.slow, pytest.mark.time_limit(600)]
 
 NODES, PLAYED = 1000, 998
-LEADER, SECRET = "172.18.0.1", "1" * 64  # as in stage.c
 DEAF = "worker-00400.example"
 WIRE_MAX = 200_000  # bytes of one visit of the page
 GROWTH_KIB = 1024
@@ -44,21 +41,8 @@ def wait_slices(node):
 
 
 def join(cluster):
-    stage, node = cluster.nodes
-    shutil.copy(os.path.join(cluster.build, "test/bench/played"), cluster.tools)
-    stage.ip(f"addr add {LEADER}/32 dev eth0")
-    node.ip(f"route add {LEADER} via {stage.address}")
-    played = stage.popen(f"{TOOLS}/played", NODES, "answer", stdout=subprocess.PIPE, text=True)
-    assert played.stdout.readline() == "serving\n"
-    node.run("sh", "-c", f"umask 077; echo {SECRET} >/run/secret")
-    node.agent.start("--name=guest", "--node-ip", node.address, "--peer", LEADER,
-                     "--secret-file", "/run/secret")
-
-    def knows_all():
-        routes = node.run("ip", "route").count("onlink")
-        return routes >= NODES - 1 or NotYet(f"{routes} routes")
-    wait_until(knows_all, PATIENCE_S, "all routes", [node.agent.process, played], poll_s=1)
-    node.agent.wait_ready()
+    node = cluster.nodes[1]
+    played.join(cluster, NODES, "answer")
     wait_slices(node)
     # After a repair the agent returns its free memory, in which any growth could hide.
     node.ip(f"route del unreachable {RANGE}")

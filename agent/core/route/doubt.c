@@ -10,7 +10,8 @@
  *   GRAVE     the loss is about to be named          waits          hurries
  *   SILENCE   large probes or all of them vanished   hurries        hurries
  *
- * Only slight doubts come back by chance. The others end with a verdict.
+ * Only slight doubts come back by chance. The others end with a verdict. An idle pair also hurries
+ * to withdraw a named loss that seems to have ended, or the status would blame a sound path.
  */
 #include "core/route/private.h"
 
@@ -54,7 +55,7 @@ bool doubt_is_pursued(const struct route_ctx *ctx, const struct peer *peer)
 	case DOUBT_SLIGHT:
 		return GUARD(doubts_have_a_budget, is_affordable(ctx, peer));
 	case DOUBT_GRAVE:
-		return rest_is_in_use(ctx, peer);
+		return rest_is_in_use(ctx, peer) || peer->route.outward.named;
 	case DOUBT_SILENCE:
 		break;
 	}

@@ -4,8 +4,8 @@
  * month, which is worth it only while somebody would notice a fault. A resting pair sends just
  * enough to keep NAT mappings open, and to find a fault within a minute.
  *
- * A pair is awake while it is "in use", and for as long as it takes to explain a silence. Loss does
- * not keep it awake, and neither does a fault that has been named: a lossy line or a machine that is
+ * A pair is awake while it is "in use", and for as long as it takes to explain a silence. A fault
+ * that has been named does not keep it awake for long: a lossy line or a machine that is
  * switched off can last for weeks.
  */
 #include "core/route/private.h"
@@ -18,13 +18,22 @@ bool rest_is_in_use(const struct route_ctx *ctx, const struct peer *peer)
 	return !route_is_past(ctx, instant_max(peer->busy_until, ctx->peers.roused_until));
 }
 
+/* Most losses end soon, and a resting pair would take minutes to see that. */
+static bool has_young_loss(const struct route_ctx *ctx, const struct peer *peer)
+{
+	enum { YOUNG_MS = 300000 };
+
+	return peer->route.outward.named &&
+	       route_ms_since(ctx, peer->route.outward.since) < YOUNG_MS;
+}
+
 static bool is_settled(const struct route_ctx *ctx, const struct peer *peer)
 {
 	const struct member *member = members_by_uid(&ctx->member->members, &peer->uid);
 	bool is_explained = peer->verdict.unreachable || (member && member->suspicion);
 
-	return !verdict_is_unsettled(ctx, peer) && !punch_is_running(ctx, peer) &&
-	       (!peer->prober.is_silent || is_explained);
+	return !verdict_is_unsettled(ctx, peer) && !has_young_loss(ctx, peer) &&
+	       !punch_is_running(ctx, peer) && (!peer->prober.is_silent || is_explained);
 }
 
 bool rest_applies(const struct route_ctx *ctx, const struct peer *peer)

@@ -190,10 +190,9 @@ static void announce_unconfined(struct access_ctx *ctx, const char *old,
 {
 	for (struct access_entry one = { ACCESS_EXIT }; access_next_scope(&old, one.scopes);)
 		if (!exit || !entries_share_scope(exit, &one))
-			out_event(
-				ctx->out, TRACE_WARN,
-				"%s has lost its exit -> its pods reach their own host and LAN again",
-				one.scopes);
+			out_event(ctx->out, TRACE_WARN,
+				  "%s has lost its exit -> its pods reach their host and LAN",
+				  one.scopes);
 }
 
 static void remember_exit(struct access_ctx *ctx)

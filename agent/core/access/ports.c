@@ -149,11 +149,13 @@ static void find_targets(const struct access_ctx *ctx, struct found_pods *ret)
 	const struct ledger_config *config = &ctx->view->config;
 
 	for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);)
-		for (size_t i = 0; i < config->n_access; i++)
-			if (config->access[i].kind == ACCESS_PORTS &&
-			    ports_is_target(&config->access[i], &pod) &&
-			    !RULE(target_can_answer, front_lacks_route(pod.identity)))
-				*VEC_PUSH(ret[i].items, ret[i].n, ret[i].cap) = pod;
+		for (size_t i = 0; i < config->n_access; i++) {
+			if (config->access[i].kind != ACCESS_PORTS ||
+			    !ports_is_target(&config->access[i], &pod) ||
+			    RULE(target_can_answer, front_lacks_route(pod.identity)))
+				continue;
+			*VEC_PUSH(ret[i].items, ret[i].n, ret[i].cap) = pod;
+		}
 }
 
 /* Visitors who are connected keep their target unless its node is silent and a better one

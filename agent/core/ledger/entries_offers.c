@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Splits an offer into clauses. An offer is an entry that opens a node's services, its LAN or its
- * internet line, and a clause is the part of it that concerns one scope, guest or range of ports. A node's root
- * agrees to clauses (core/access/agreements.c), so whatever a manager adds to an offer later is a
- * new clause, and whatever it takes away needs no new agreement.
+ * internet line, and a clause is the part of it that concerns one scope, guest or range of ports.
+ * A node's root agrees to clauses (core/access/agreements.c), so whatever a manager adds to an
+ * offer later is a new clause, and whatever it takes away needs no new agreement.
  */
 #include "core/ledger/private.h"
 

@@ -110,7 +110,12 @@ def offer(manager, nodes, *words):
     done = manager.weftctl(*words, check=False)
     assert done.returncode == 0, done.stderr
     names = re.findall(r"(?m)^(\S+) must agree first", done.stderr)
-    agree(*(node for node in nodes if node.name in names))
+    for node in (node for node in nodes if node.name in names):
+        # The advice may come from an old member record, so nothing need be waiting.
+        version = manager.agent.status()["ledger_version"]
+        node.agent.wait_status(lambda status, version=version: status["ledger_version"] >= version,
+                               "the entry")
+        node.weftctl("agree", "--yes")
     return done.stdout
 
 

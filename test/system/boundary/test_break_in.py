@@ -14,12 +14,12 @@ THEFTS = (f"route add {access.LAN} via n2 --network site,private",
           "route add 10.0.2.0/24 via n2 --network site,private",
           "route add n2 --network site,private --node n1",
           "route add default via n2,n1 --network site,private")
+VXLAN = pytest.param(break_in.OnOneLan, id="vxlan", marks=[pytest.mark.ci, pytest.mark.cores(0.5)])
+WIREGUARD = pytest.param(break_in.OnTheInternet, id="wireguard", marks=[
+    pytest.mark.slow, pytest.mark.kernel("wireguard"), pytest.mark.shares("publish")])
 
 
-@pytest.fixture(scope="module", params=[
-    pytest.param(break_in.OnOneLan, id="vxlan", marks=[pytest.mark.ci, pytest.mark.cores(0.5)]),
-    pytest.param(break_in.OnTheInternet, id="wireguard", marks=[
-        pytest.mark.slow, pytest.mark.kernel("wireguard"), pytest.mark.shares("publish")])])
+@pytest.fixture(scope="module", params=[VXLAN, WIREGUARD])
 def estate(request):
     with request.param() as made:
         yield made.build()
@@ -55,16 +55,6 @@ def test_root_of_another_home(estate):
         assert estate.reached_by(*places) == {APP}
 
 
-def test_laptop(estate):
-    if not isinstance(estate, break_in.OnTheInternet):
-        return
-    laptop = estate.cluster.sites[-1].add_device(estate.cluster.underlay.add_netns("laptop"), 60)
-    file = estate.cloud.weftctl("client", "add", "laptop", "--network=site", "--exit")
-    access.start_client(laptop, file)
-    access.wait_source(laptop, estate.web, laptop.address)
-    assert estate.reached_by(laptop) == set()
-
-
 def test_root_of_the_rented_machine(estate):
     steal(estate, *THEFTS[:-1])
     plain = add_container(estate.cloud, "thief", "private")
@@ -86,6 +76,15 @@ def test_container_and_manager_while_the_exit_stands(estate):
         assert estate.reached_by(estate.web) == set()
     finally:
         undo_thefts(estate)
+
+
+@pytest.mark.parametrize("estate", [WIREGUARD], indirect=True)
+def test_laptop(estate):
+    laptop = estate.cluster.sites[-1].add_device(estate.cluster.underlay.add_netns("laptop"), 60)
+    file = estate.cloud.weftctl("client", "add", "laptop", "--network=site", "--exit")
+    access.start_client(laptop, file)
+    access.wait_source(laptop, estate.web, laptop.address)
+    assert estate.reached_by(laptop) == set()
 
 
 def test_container_and_manager_who_removes_the_exit(estate):

@@ -30,7 +30,7 @@ struct home {
 	} mappings[HOME_MAPPINGS];
 };
 
-/* Two of them together stay well below the 1% at which a named loss is withdrawn. */
+/* Two of them together stay well below the 1.5% at which a named loss is withdrawn. */
 #define HOME_LINE ((struct line){ 15, 6, 2 })
 
 struct node;

@@ -21,9 +21,9 @@ enum {
 	 * rises when loss exceeds 2%. False alarms are rare: at 0.5% loss, only one lost probe in
 	 * ten million takes the score to SCORE_TOP. */
 	WEIGHT = 50,
-	/* The weight once the path is reported as lossy. Loss must then fall below 1% to clear the
-	 * fault, which prevents flapping. */
-	WEIGHT_LOSSY = 100,
+	/* The weight once the path is reported as lossy. Loss must then fall below 1.5% to clear
+	 * the fault, which prevents flapping. A line that always loses 1% still gets well. */
+	WEIGHT_LOSSY = 66,
 	SCORE_TOP = 9 * WEIGHT,
 	GRAVE_SCORE = 6 * WEIGHT, /* at 1% loss, one doubt in thirty comes this far */
 	/* Loss must last this long to be reported, so that one short outage, as during a route

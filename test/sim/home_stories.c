@@ -176,7 +176,7 @@ static void tell_poor_line(struct world *world)
 	static const struct {
 		uint16_t loss_per_mille;
 		uint64_t idle, in_use;
-	} limits[] = { { 0, 200, 3000 }, { 10, 350, 6200 }, { 40, 700, 12000 } };
+	} limits[] = { { 0, 200, 3000 }, { 10, 200, 6200 }, { 40, 350, 12000 } };
 
 	BEGIN(world, { .line = { 65, 20 } }, { .line = { 1 } });
 	for (size_t i = 0; i < ARRAY_SIZE(limits); i++) {
@@ -206,6 +206,7 @@ static void tell_loss_on_poor_line(struct world *world)
 
 		for (; ms < 10 * MINUTE_MS; ms += 10000, pass(world, 10000))
 			await_pair(world, 2, 1, 0);
+		datagrams_expect_no_fault(world, 0);
 		nth(world, 2)->home.line.loss_per_mille = 200;
 		for (ms = 0;
 		     ms < MINUTE_MS && !datagrams_has_fault(nth(world, 2), FAULT_PACKET_LOSS);
@@ -388,7 +389,7 @@ const struct story home_stories[] = {
 	{ "lines-home-deleted", "a deleted Node behind NAT is suspected", 3, tell_home_deleted },
 	{ "rest", "an idle home is quiet, until a pod or a person wakes it", 3, tell_quiet },
 	{ "lines-poor", "loss costs few probes", 3, tell_poor_line },
-	{ "lines-poor-worse", "heavy loss is named although the budget is spent", 2,
+	{ "lines-poor-worse", "heavy loss is named on a spent budget, and withdrawn", 2,
 	  tell_loss_on_poor_line },
 	{ "lines-long-queue", "a home joins with a round trip above two seconds", 3,
 	  tell_long_queue },

@@ -248,6 +248,8 @@ void doubt_pay_round(struct route_ctx *ctx, struct peer *peer);
 
 /* Whether the pair has traffic, or an operator is interested in it. */
 bool rest_is_in_use(const struct route_ctx *ctx, const struct peer *peer);
+/* The round-trip loss, per mille, from which the pair tries other paths. */
+unsigned rest_bearable_loss(const struct route_ctx *ctx, const struct peer *peer);
 bool rest_applies(const struct route_ctx *ctx, const struct peer *peer);
 /* Call this at startup, so that every path gets a thorough test before it rests. */
 void rest_begin_awake(struct route_ctx *ctx);

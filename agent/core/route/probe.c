@@ -164,7 +164,7 @@ static bool is_in_trouble(const struct route_ctx *ctx, const struct peer *peer)
 	     history_loss(&chosen->history).measured >= PROBE_TROUBLE))
 		return true;
 	return !chosen->kind || chosen->flaw || peer->disagrees ||
-	       move_route_loss(ctx, peer) >= PROBE_TROUBLE;
+	       move_route_loss(ctx, peer) >= rest_bearable_loss(ctx, peer);
 }
 
 /* Whether to probe this path. The node that does not choose the path sends only the probes that

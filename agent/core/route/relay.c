@@ -119,7 +119,7 @@ static unsigned curable_loss(const struct route_ctx *ctx, const struct peer *pee
 		return HISTORY_ALL;
 	if (!peer->disagrees && of_route < loss)
 		loss = of_route;
-	return loss >= PROBE_TROUBLE ? loss : 0;
+	return loss >= rest_bearable_loss(ctx, peer) ? loss : 0;
 }
 
 bool relay_is_at_home(const struct route_ctx *ctx, const struct path *path)

@@ -18,6 +18,13 @@ bool rest_is_in_use(const struct route_ctx *ctx, const struct peer *peer)
 	return !route_is_past(ctx, instant_max(peer->busy_until, ctx->peers.roused_until));
 }
 
+/* A search for a better path also wakes the relays that are asked, and on a poor line it never
+ * ends. So an idle pair keeps its path for as long as most probes come back. */
+unsigned rest_bearable_loss(const struct route_ctx *ctx, const struct peer *peer)
+{
+	return rest_is_in_use(ctx, peer) ? PROBE_TROUBLE : HISTORY_ALL / 2;
+}
+
 /* Most losses end soon, and a resting pair would take minutes to see that. */
 static bool has_young_loss(const struct route_ctx *ctx, const struct peer *peer)
 {

@@ -240,7 +240,14 @@ bool front_lacks_route(const struct held_identity *identity);
 
 /* ---- ports.c: the targets of published ports */
 
-bool ports_is_target(const struct access_entry *entry, const struct named_pod *pod);
+struct found_pods {
+	size_t n, cap;
+	struct named_pod *items; /* on the heap */
+};
+
+/* Walks the cluster's pods once for all published ports. `ret` has a zeroed item for each entry of
+ * the ledger. */
+void ports_find_targets(const struct access_ctx *ctx, struct found_pods *ret);
 bool ports_is_down(const struct access_ctx *ctx, const struct named_pod *pod);
 /* If the flow comes from the internet and leads to a target's published port, returns the port
  * that the visitor has dialled. Otherwise returns 0. */

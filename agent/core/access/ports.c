@@ -30,7 +30,7 @@ static bool has_labels(const struct held_identity *identity, const char *selecto
 }
 
 /* A container is a target only at the interface from which it sends. */
-bool ports_is_target(const struct access_entry *entry, const struct named_pod *pod)
+static bool is_target(const struct access_entry *entry, const struct named_pod *pod)
 {
 	char label[sizeof(LABEL_NAME) + NAME_LEN_MAX] = LABEL_NAME;
 
@@ -41,6 +41,46 @@ bool ports_is_target(const struct access_entry *entry, const struct named_pod *p
 		return has_labels(pod->identity, entry->ports.target);
 	memcpy(label + strlen(LABEL_NAME), entry->ports.target, sizeof(entry->ports.target));
 	return identity_label(pod->identity, label) || strcmp(pod->name, entry->ports.target) == 0;
+}
+
+/* The Bloom bits of a label that each target has, unless the pod itself is called so. */
+static uint64_t bloom_of(const struct access_entry *entry)
+{
+	char term[sizeof(LABEL_NAME) + NAME_LEN_MAX] = LABEL_NAME, *value;
+	const char *target = entry->ports.target;
+
+	if (!strchr(target, '=')) {
+		memcpy(term + strlen(LABEL_NAME), target, sizeof(entry->ports.target));
+		return identity_label_bloom(term, "");
+	}
+	(void)access_next_scope(&target, term);
+	value = term + strcspn(term, "=");
+	if (*value)
+		*value++ = '\0';
+	return identity_label_bloom(term, value);
+}
+
+void ports_find_targets(const struct access_ctx *ctx, struct found_pods *ret)
+{
+	const struct ledger_config *config = &ctx->view->config;
+	uint64_t blooms[ACCESS_ENTRIES_MAX];
+	size_t places[ACCESS_ENTRIES_MAX], n = 0;
+
+	FOR_EACH_ENTRY (entry, config)
+		if (entry->kind == ACCESS_PORTS) {
+			blooms[n] = bloom_of(entry);
+			places[n++] = (size_t)(entry - config->access);
+		}
+	for (struct named_pod pod = { 0 }; n > 0 && names_next_pod(ctx->policy, &pod);)
+		for (size_t i = 0; i < n; i++) {
+			const struct access_entry *entry = &config->access[places[i]];
+			struct found_pods *found = &ret[places[i]];
+			bool may_be = (blooms[i] & ~pod.identity->bloom) == 0 ||
+				      strcmp(pod.name, entry->ports.target) == 0;
+
+			if (GUARD(target_has_labels, may_be) && is_target(entry, &pod))
+				*VEC_PUSH(found->items, found->n, found->cap) = pod;
+		}
 }
 
 static uint16_t find_public_port(const struct access_entry *entry, const struct flow *flow)
@@ -66,7 +106,7 @@ uint16_t ports_of_flow(const struct access_ctx *ctx, const struct flow *flow)
 		return 0;
 	FOR_EACH_ENTRY (entry, &ctx->view->config)
 		if (entry->kind == ACCESS_PORTS && find_public_port(entry, flow) &&
-		    ports_is_target(entry, &pod))
+		    is_target(entry, &pod))
 			return find_public_port(entry, flow);
 	return 0;
 }
@@ -138,26 +178,6 @@ static void add_target(struct access_ctx *ctx, struct targets *targets, uint32_t
 		add_address(&targets->chosen, ip);
 }
 
-struct found_pods {
-	size_t n, cap;
-	struct named_pod *items; /* on the heap */
-};
-
-/* Walks the cluster's pods once for all entries. `ret` has an item for each entry of the ledger. */
-static void find_targets(const struct access_ctx *ctx, struct found_pods *ret)
-{
-	const struct ledger_config *config = &ctx->view->config;
-
-	for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);)
-		for (size_t i = 0; i < config->n_access; i++) {
-			if (config->access[i].kind != ACCESS_PORTS ||
-			    !ports_is_target(&config->access[i], &pod) ||
-			    RULE(target_can_answer, front_lacks_route(pod.identity)))
-				continue;
-			*VEC_PUSH(ret[i].items, ret[i].n, ret[i].cap) = pod;
-		}
-}
-
 /* Visitors who are connected keep their target unless its node is silent and a better one
  * exists. */
 static void list_targets(struct access_ctx *ctx, const struct found_pods *found,
@@ -171,6 +191,8 @@ static void list_targets(struct access_ctx *ctx, const struct found_pods *found,
 		const struct named_pod *pod = &found->items[i];
 		bool is_ready = !identity_label(pod->identity, LABEL_UNREADY);
 
+		if (RULE(target_can_answer, front_lacks_route(pod->identity)))
+			continue;
 		sightings_note(seen, want->id, pod->node);
 		if (GUARD(admits_own_targets, uid_eq(pod->node, &ctx->settings->uid)))
 			add_address(&local, pod->ip);
@@ -237,13 +259,13 @@ void ports_want(struct access_ctx *ctx)
 
 	ctx->front.n_watched = 0;
 	front->publications = all;
+	ports_find_targets(ctx, found);
 	FOR_EACH_ENTRY (entry, config) {
 		struct want_publication *want = &all[front->n_publications];
 
 		if (entry->kind != ACCESS_PORTS)
 			continue;
-		if (front->n_publications++ == 0)
-			find_targets(ctx, found);
+		front->n_publications++;
 		want->id = listed_id(entry);
 		want->n_ports = entry->ports.n;
 		memcpy(want->ports, entry->ports.ranges, sizeof(want->ports));

@@ -55,6 +55,9 @@ const struct pod_identity *identity_unpack(const struct held_identity *identity,
 					   struct arena *arena);
 /* Returns the label's value, or NULL if the identity has no such label. */
 const char *identity_label(const struct held_identity *identity, const char *key);
+/* Hashes a label to two bits of a 64-bit Bloom filter. A pod whose filter lacks either bit cannot
+ * have the label, so most pods can be ruled out without comparing strings. */
+uint64_t identity_label_bloom(const char *key, const char *value);
 /* Estimates an identity's memory use, as its encoded size plus a fixed overhead for each label and
  * port. A node may announce only a limited total weight for the pods of one block (protocol.md
  * 2.14). All agents must compute the same value, or a receiver could reject an announcement that

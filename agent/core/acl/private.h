@@ -298,9 +298,6 @@ struct ns_state *acl_namespace_hold(struct policies *policies, const char *name)
 /* Drops a reference taken by acl_namespace_hold(). `space` may be NULL. */
 void acl_namespace_release(struct policies *policies, struct ns_state *space);
 struct named_port identity_port_at(const struct held_identity *identity, size_t i);
-/* Hashes a label to two bits of a 64-bit Bloom filter. A pod whose filter lacks either bit cannot
- * have the label, so most pods can be ruled out without comparing strings. */
-uint64_t identity_label_bloom(const char *key, const char *value);
 /* Takes another reference to a pod identity, and returns the identity. NULL is allowed. */
 const struct held_identity *identity_share(const struct held_identity *identity);
 /* Frees all identities and namespaces, even those that still have references. */

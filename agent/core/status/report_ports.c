@@ -3,6 +3,8 @@
  * exit cannot serve. */
 #include "core/status/private.h"
 
+#include <stdlib.h>
+
 enum { NAMED_MAX = 8 };
 
 struct names {
@@ -30,8 +32,8 @@ static const char *pod_text(struct status_ctx *ctx, const struct named_pod *pod)
 	return out_text(ctx->out, "%s on %s", pod->name, node_name_of(ctx->node, pod->node));
 }
 
-static void find_targets(struct status_ctx *ctx, const struct access_entry *entry,
-			 Weft__Local__Publication *ret)
+static void name_targets(struct status_ctx *ctx, const struct access_entry *entry,
+			 const struct found_pods *found, Weft__Local__Publication *ret)
 {
 	struct names up = { 0 }, down = { 0 }, unready = { 0 }, unrouted = { 0 };
 	const struct uid *unheard = listed_unheard_node(ctx->access, entry);
@@ -40,9 +42,9 @@ static void find_targets(struct status_ctx *ctx, const struct access_entry *entr
 		add_name(ctx, &down,
 			 out_text(ctx->out, "a target on %s (down)",
 				  node_name_of(ctx->node, unheard)));
-	for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);) {
-		if (!ports_is_target(entry, &pod))
-			continue;
+	for (size_t i = 0; i < found->n; i++) {
+		struct named_pod pod = found->items[i];
+
 		if (front_lacks_route(pod.identity))
 			add_name(ctx, &unrouted, pod_text(ctx, &pod));
 		else if (identity_label(pod.identity, LABEL_UNREADY))
@@ -67,7 +69,8 @@ static void find_targets(struct status_ctx *ctx, const struct access_entry *entr
 }
 
 static Weft__Local__Publication *publication_of(struct status_ctx *ctx,
-						const struct access_entry *entry)
+						const struct access_entry *entry,
+						const struct found_pods *found)
 {
 	Weft__Local__Publication *ret = OUT_NEW(ctx->out, publication);
 
@@ -76,7 +79,7 @@ static Weft__Local__Publication *publication_of(struct status_ctx *ctx,
 				      entries_port_text(TEXT_BUF(ENTRY), entry->ports.ranges[i]));
 	ret->target = out_text(ctx->out, "%s", entry->ports.target);
 	ret->route = report_access_route(ctx, entry);
-	find_targets(ctx, entry, ret);
+	name_targets(ctx, entry, found, ret);
 	return ret;
 }
 
@@ -128,11 +131,18 @@ void report_ports(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	struct port_range taken = ctx->access->claims.taken;
 	bool is_known = ctx->access->want.is_complete;
+	struct found_pods found[ACCESS_ENTRIES_MAX] = { 0 };
 
 	report->publications = out_list(ctx->out, ctx->view->config.n_access);
-	FOR_EACH_ENTRY (entry, &ctx->view->config)
+	ports_find_targets(ctx->access, found);
+	FOR_EACH_ENTRY (entry, &ctx->view->config) {
+		struct found_pods *own = &found[entry - ctx->view->config.access];
+
 		if (entry->kind == ACCESS_PORTS)
-			report->publications[report->n_publications++] = publication_of(ctx, entry);
+			report->publications[report->n_publications++] =
+				publication_of(ctx, entry, own);
+		free(own->items);
+	}
 	for (size_t i = 0; is_known && i < report->n_publications; i++)
 		add_warning(ctx, report, report->publications[i]);
 	report->unrouted = find_unrouted_senders(ctx);

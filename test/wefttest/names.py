@@ -133,8 +133,16 @@ def own_resolv_conf(node):
 
 @contextlib.contextmanager
 def outside_server(node, address, answers_all=False):
-    """Becomes the host's server, on its port 53 as Pi-hole would. It gives the end of its own
-    address for each name, except for those that begin with "silent" or "refused"."""
+    """Becomes the host's server, on its port 53 as Pi-hole would."""
+    with upstream_server(node, address, answers_all):
+        use_servers(node, address)
+        yield
+
+
+@contextlib.contextmanager
+def upstream_server(node, address, answers_all=False):
+    """Gives the end of its own address for each name, except for those that begin with "silent" or
+    "refused"."""
     def reply_to(query):
         if query[13:].startswith(b"silent") and not answers_all:
             return b""
@@ -159,7 +167,6 @@ def outside_server(node, address, answers_all=False):
             sock.bind((address, 53))
         tcp.listen()
         over, goes_on = map(stack.enter_context, socket.socketpair())
-        use_servers(node, address)
         thread = threading.Thread(target=serve, daemon=True)
         thread.start()
         stack.callback(thread.join)

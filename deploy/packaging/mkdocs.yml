@@ -80,6 +80,7 @@ nav:
   - internals/access.md
   - internals/threats.md
   - internals/flows.md
+  - internals/promises.md
   - internals/ebpf.md
   - internals/decisions.md
   - internals/releasing.md

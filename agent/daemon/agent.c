@@ -252,6 +252,7 @@ static int open_parts(struct agent *agent, struct err *err)
 	agent_watch_open(agent);
 	agent_filter_open(agent);
 	agent_capture_open(agent);
+	agent_attempts_open(agent);
 	agent_access_open(agent);
 	agent_flows_open(agent);
 	agent_secret_watch(agent);
@@ -362,6 +363,7 @@ void agent_done(struct agent *agent)
 	if (agent->conns)
 		tcp_done(&agent->tcp);
 	agent_probes_close(agent);
+	agent_attempts_close(agent);
 	agent_capture_close(agent);
 	agent_ebpf_close(agent);
 	if (agent->has_loop)

@@ -10,6 +10,7 @@
 #include "daemon/daemon.h"
 
 #include <errno.h>
+#include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -28,6 +29,15 @@ struct agent_capture {
 	unsigned ticks;
 };
 
+static bool is_reset(const struct nftrace_header *header)
+{
+	enum { IP6_HEADER = 40, TCP_FLAGS = 13 };
+	size_t at =
+		(header->data[0] >> 4 == 4 ? 4u * (header->data[0] & 15) : IP6_HEADER) + TCP_FLAGS;
+
+	return at < header->len && header->data[at] & TH_RST;
+}
+
 static struct packet_trace packet_trace_of(const struct nftrace_followed *followed)
 {
 	struct packet_trace seen = followed->packet_trace;
@@ -36,6 +46,7 @@ static struct packet_trace packet_trace_of(const struct nftrace_followed *follow
 			  &seen.first);
 	(void)packet_flow((struct bytes){ followed->last.data, followed->last.len }, false,
 			  &seen.last);
+	seen.is_reset = seen.first.protocol == PROTOCOL_TCP && is_reset(&followed->first);
 	return seen;
 }
 
@@ -86,6 +97,8 @@ static void read_capture(struct agent *agent, bool ends)
 	w->news.lossy = kernel->lossy || (ends && !emptied);
 	if (ends) {
 		route_lookup_check(&w->flow, kernel->packet.mark, &w->news.onward, &w->news.back);
+		w->news.onward.has_filter = ebpf_veth_has_foreign_filters(w->news.onward.device);
+		w->news.back.has_filter = ebpf_veth_has_foreign_filters(w->news.back.device);
 		remove_capture(w);
 	}
 	agent_event(agent, &event);

@@ -23,6 +23,7 @@
  *   probes.c       the UDP socket for probes: bytes <-> datagrams
  *   ebpf.c         the eBPF programs of weft-fast
  *   ebpf_check.c   tests that their packets get through
+ *   attempts.c     finds out whether real connections and DNS queries are answered
  *   capture.c      `weftctl trace`: the kernel's reports about the packets of one flow
  *   conntrack.c    removes the conntrack entries of freed addresses
  *   watch.c        the doctor's cheap checks of the host, every few seconds
@@ -168,6 +169,7 @@ struct agent {
 	struct arena parts;
 	struct agent_access *access;
 	struct agent_capture *capture;
+	struct agent_attempts *attempts;
 	struct agent_cni_install *cni_install;
 	struct agent_conns *conns;
 	struct agent_conntrack *conntrack;
@@ -450,6 +452,10 @@ void agent_ebpf_check_close(struct agent *agent);
 void agent_ebpf_check_note(struct agent *agent, const struct tcp_test *test);
 /* Call this once a second while the eBPF programs are loaded. */
 void agent_ebpf_check_tick(struct agent *agent);
+
+/* attempts.c: judging the attempts that the rules have sampled */
+void agent_attempts_open(struct agent *agent);
+void agent_attempts_close(struct agent *agent);
 
 /* capture.c: following packets for `weftctl trace` */
 void agent_capture_open(struct agent *agent);

@@ -64,6 +64,7 @@ static enum log_source source_of(enum event_type type)
 	 * which outsiders do not know. They therefore do not need the limit for outsiders. */
 	case EVENT_DATAGRAM:
 	case EVENT_TCP_TESTED:
+	case EVENT_ATTEMPTS:
 	case EVENT_TRAFFIC:
 	case EVENT_STORED:
 	case EVENT_CALLED:

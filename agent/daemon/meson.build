@@ -4,6 +4,7 @@ daemon_sources = files(
 	'access.c',
 	'admission.c',
 	'agent.c',
+	'attempts.c',
 	'capture.c',
 	'claim.c',
 	'cni_install.c',

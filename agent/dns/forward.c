@@ -142,6 +142,7 @@ static bool ask_server(struct forward *forward, const struct query *query)
 	/* In TIME_WAIT, one container's connections would use up the host's ports. */
 	(void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &(struct linger){ .l_onoff = 1 },
 			 sizeof(struct linger));
+	(void)setsockopt(fd, SOL_SOCKET, SO_PRIORITY, &(int){ WEFT_DNS_PRIORITY }, sizeof(int));
 	forward->socket = (struct pollfd){ fd, forward->by_tcp ? POLLOUT : POLLIN };
 	if (connect(fd, &server->any, sizeof(*server)) < 0 && errno != EINPROGRESS)
 		return false;

@@ -29,6 +29,7 @@ enum fault_level {
 #define FREE_PORT     "stop the program that is using the port; the agent retries automatically"
 #define ALLOW_UDP     "the cause is unknown, but is usually a firewall. Allow UDP {udp} "
 #define TRUST_THEM    "WEFT_TRUSTED_NETWORK={detail}"
+#define FIND_BREAK    "look for what another program has changed on {node}"
 #define OR_PROBES                                                                              \
 	". If pod traffic works, only the probes are being dropped: allow UDP {probe} inside " \
 	"the tunnel"
@@ -380,7 +381,26 @@ enum fault_level {
 	  "{node} has shut out {detail}, which was filling its conntrack table", \
 	  "that source reaches no published port for ten minutes", \
 	  "if it is a proxy of yours, raise net.netfilter.nf_conntrack_max. Otherwise you can " \
-	  "block it in your provider's firewall")
+	  "block it in your provider's firewall") \
+	X(FAULT_BREAKS_NAMES, "breaks-names", IS_NODE, \
+	  "{node} does not let pods resolve names", "they reach nothing by its name", FIND_BREAK) \
+	X(FAULT_BREAKS_OUTSIDE_NAMES, "breaks-outside-names", IS_NODE, \
+	  "{node} does not let pods resolve outside names", \
+	  "they reach each other by name, but nothing else", FIND_BREAK) \
+	X(FAULT_BREAKS_PODS, "breaks-pods", IS_NODE, \
+	  "{node} keeps some pods from reaching each other", "their connections fail", FIND_BREAK) \
+	X(FAULT_BREAKS_ROUTE, "breaks-route", IS_NODE, \
+	  "{node} keeps pods from using a route", "their connections to that network fail", \
+	  FIND_BREAK) \
+	X(FAULT_BREAKS_EXIT, "breaks-exit", IS_NODE, \
+	  "{node} keeps pods from using their exit", "they cannot reach the internet", FIND_BREAK) \
+	X(FAULT_BREAKS_PORT, "breaks-port", IS_NODE, \
+	  "{node} keeps visitors from a published port", "they get no answer", FIND_BREAK) \
+	X(FAULT_NO_LISTENER, "no-listener", IS_WARNING, \
+	  "the target of a published port does not answer", "its visitors get nothing", \
+	  "start its server, or publish the port on which it listens, as in 80:3000") \
+	X(FAULT_SILENT_HOST, "silent-host", IS_WARNING, "a host behind a route does not answer", \
+	  "Weft has delivered the connections to its network", "check that host")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

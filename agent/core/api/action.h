@@ -366,6 +366,10 @@ struct want_capture {
 	/* `send` asks for test packets to be generated. `answer` means that the replies are traced
 	 * instead of the requests. */
 	bool send, answer;
+	/* Of TCP, follow only a SYN or what answers it: an old connection may work while new ones
+	 * fail. */
+	bool only_openings;
+	bool is_masqueraded; /* the answer arrives at an address of this node */
 	/* The flow cannot be identified inside encrypted packets, so any WireGuard packet to or
 	 * from `wg_peer` is taken to belong to it. */
 	uint16_t wg_port; /* our WireGuard port; 0 if traffic to the peer is not encrypted */

@@ -28,6 +28,7 @@ struct packet_trace {
 	struct flow first, last;
 	char in[IFNAME_LEN_MAX + 1]; /* the incoming device; empty if this node sent the packet */
 	char out[IFNAME_LEN_MAX + 1];
+	bool is_reset; /* TCP's RST flag */
 	/* The remaining fields identify the rule that dropped the packet. */
 	char family[8], table[CAPTURE_NAME_MAX + 1], chain[CAPTURE_NAME_MAX + 1];
 	uint64_t handle; /* the rule's handle; 0 if the chain's default policy dropped it */
@@ -62,6 +63,7 @@ struct route_lookup {
 	char device[IFNAME_LEN_MAX + 1];
 	struct ip neighbour, remote; /* the next hop, and the tunnel's remote end */
 	uint32_t mtu;
+	bool has_filter; /* the device is a pod's veth, with another program's tc filter */
 };
 
 enum capture_step {
@@ -95,8 +97,7 @@ struct capture_message {
 	bool lossy;                       /* some of the kernel's trace messages were lost */
 	char text[CAPTURE_TEXT_MAX + 1];  /* REFUSED: the reason */
 	struct route_lookup onward, back; /* the routes to the flow's destination and source */
-	/* ASK: an automatic capture for the status web page, which gives way if an operator starts
-	 * a trace. */
+	/* ASK: an automatic capture, which gives way if an operator starts a trace. */
 	bool yields;
 	/* ASK: the node that initiates the traced connection should generate test packets. */
 	bool send;

@@ -48,6 +48,7 @@ enum event_type {
 	EVENT_ACCESS,       /* the result of applying struct want_access to the kernel */
 	EVENT_MEMBERSHIP,   /* a pod has joined or left a multicast group */
 	EVENT_FLOWS,        /* newly observed connections, for `weftctl flows` */
+	EVENT_ATTEMPTS,     /* says whether some real connections and DNS queries were answered */
 	EVENT_TRAFFIC,      /* lists the address blocks to which packets have just gone */
 	EVENT_DATAGRAM,     /* a datagram arrived on the probe socket */
 	EVENT_TCP_TESTED,   /* the result of a test TCP connection through the tunnel */
@@ -484,6 +485,13 @@ struct host_fault {
 	} visitor;
 };
 
+/* A TCP SYN or a DNS query, with the addresses that it had when it entered this node's rules. */
+struct attempt {
+	struct flow flow;
+	bool is_visit; /* it came to a published port; otherwise from a pod or from weft-dns */
+	bool is_answered;
+};
+
 struct event {
 	enum event_type type;
 	struct instant now;     /* the current time on CLOCK_BOOTTIME */
@@ -555,6 +563,10 @@ struct event {
 		const struct datagram *datagram;
 		struct tcp_test tcp_test;
 		const struct bitmap *busy_blocks;
+		struct {
+			size_t n;
+			const struct attempt *items;
+		} attempts;
 		struct {
 			struct flow flow;
 			enum direction direction;

@@ -2,7 +2,7 @@
 /*
  * This node's part in `weftctl trace` (protocol.md 2.15). During a capture, we pass the kernel's
  * reports to the node that runs the trace. Only one capture runs at a time. This node's own has the
- * highest priority, and an automatic one for the status web page (`yields`) has the lowest.
+ * highest priority, and an automatic one (`yields`) has the lowest.
  *
  * Any member can request a capture. It can also ask this node to send packets, but only empty ones,
  * from the node's own address to an address in the cluster.
@@ -61,9 +61,12 @@ const char *capture_sending_node(struct diag_ctx *ctx, const struct flow *flow)
 
 static void want_wireguard(struct diag_ctx *ctx, struct want_capture *want)
 {
+	/* An answer may come from a gateway, or go to a front node. */
+	struct flow asked = flow_turned_if(want->answer, want->flow);
+
 	for (int sends = 0; sends < 2 && ctx->route->wg.n > 0; sends++) {
-		const char *name = sends ? capture_receiving_node(ctx, &want->flow)
-					 : capture_sending_node(ctx, &want->flow);
+		const char *name = sends != want->answer ? capture_receiving_node(ctx, &asked)
+							 : capture_sending_node(ctx, &asked);
 		const struct peer_row *row = ledger_peer(ctx->view, name);
 		enum transport transport = row ? wg_transport_to(ctx->route, &row->uid)
 					       : TRANSPORT_TUNNEL;
@@ -87,6 +90,7 @@ static bool is_here(struct diag_ctx *ctx, const struct ip *ip)
 void capture_begin(struct diag_ctx *ctx, const struct uid *asker, const struct capture_message *ask)
 {
 	struct capture *capture = ctx->capture;
+	struct flow asked = flow_turned_if(ask->answer, ask->flow);
 	struct want_capture want;
 
 	if (capture_is_for_peer(ctx) && !uid_eq(&capture->asker, asker))
@@ -107,7 +111,11 @@ void capture_begin(struct diag_ctx *ctx, const struct uid *asker, const struct c
 		.flow = ask->flow,
 		.tunnel_port = ctx->settings->vxlan_port,
 		.send = ask->send && is_here(ctx, ask->answer ? &ask->flow.to : &ask->flow.from),
-		.answer = ask->answer
+		.answer = ask->answer,
+		.only_openings = ask->yields,
+		.is_masqueraded =
+			ask->yields && ask->answer && routes_of_flow(ctx->access, &asked) &&
+			strcmp(capture_receiving_node(ctx, &asked), ctx->settings->name) == 0,
 	};
 	if (!is_here(ctx, &ask->flow.from) &&
 	    strcmp(capture_sending_node(ctx, &ask->flow), ctx->settings->name) == 0)
@@ -157,7 +165,8 @@ void capture_asked(struct diag_ctx *ctx, struct conn *conn, const struct capture
 		send_refusal(ctx, conn, ask->number, why_not);
 		return;
 	}
-	out_log(ctx->out, TRACE_INFO, "%s traces %s to %s -> watching these packets", conn->name,
+	out_log(ctx->out, ask->yields ? TRACE_DEBUG : TRACE_INFO,
+		"%s traces %s to %s -> watching these packets", conn->name,
 		text_ip(TEXT_BUF(IP), flow->from.b, flow->from.len),
 		text_ip(TEXT_BUF(IP), flow->to.b, flow->to.len));
 	capture_begin(ctx, &conn->uid, ask);

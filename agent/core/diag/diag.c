@@ -24,6 +24,7 @@ void diag_init(struct diag_ctx *ctx, struct node_ctx *node, struct member_ctx *m
 	ctx->view = &node->view;
 	ctx->capture = xcalloc(1, sizeof(*ctx->capture));
 	ctx->queries = queries_new();
+	ctx->suspects = promises_new();
 }
 
 void diag_done(struct diag_ctx *ctx)
@@ -34,12 +35,14 @@ void diag_done(struct diag_ctx *ctx)
 	free(ctx->explains);
 	free(ctx->trace);
 	free(ctx->trace_kept);
+	free(ctx->suspects);
 }
 
 void diag_run(struct diag_ctx *ctx)
 {
 	explain_run(ctx);
 	trace_run(ctx);
+	promises_run(ctx);
 	capture_run(ctx);
 	member_events_run(ctx);
 }

@@ -33,6 +33,10 @@ struct diag_ctx;
 void explain_requested(struct diag_ctx *ctx, const struct request *request);
 void explain_client_gone(struct diag_ctx *ctx, uint32_t client);
 
+/* ---- promises.c: noticing that real connections fail */
+
+void promises_sampled(struct diag_ctx *ctx, size_t n, const struct attempt *attempts);
+
 /* ---- query.c: questions to all nodes */
 
 void query_requested(struct diag_ctx *ctx, const struct request *request);

@@ -254,7 +254,7 @@ enum {
 	TRACE_ASK_MS = 3000,
 	TRACE_WAIT_MS = 5000,       /* how long to wait for a matching packet */
 	TRACE_ANSWER_MS = 2000,     /* how long to wait for a reply packet */
-	TRACE_PROBE_WAIT_MS = 7000, /* how long to wait for a probe on an unreachable path */
+	TRACE_PROBE_WAIT_MS = 7000, /* how long an automatic trace waits for a packet */
 	TRACE_PAUSE_MS = 300000,    /* the interval between automatic traces for the web page */
 	TRACE_FLIGHT_MS = 1000      /* the time allowed for a packet to travel between the nodes */
 };
@@ -327,6 +327,55 @@ bool trace_hops_are_complete(const struct capture_message *news);
  * stays valid when `facts` is freed. */
 Weft__Local__Trace *trace_hops_report(struct diag_ctx *ctx, const struct trace_facts *facts);
 
+bool trace_is_idle(const struct diag_ctx *ctx);
+/* Watches real packets on these nodes, which may be the same. Calls promises_traced() at the end,
+ * unless an operator's trace comes between. */
+void trace_attempt(struct diag_ctx *ctx, struct flow flow, bool answer, const struct uid *sender,
+		   const struct uid *receiver);
+
+/* ---- blame.c: what a trace says about an attempt that has failed */
+
+/* What should happen to the traced packet. */
+struct journey {
+	struct ip to; /* its destination after all translations */
+	bool starts_at_pod, ends_at_pod, may_end_at_host;
+	bool may_be_anothers; /* the capture cannot tell it from packets for other pods */
+};
+
+enum blame_kind {
+	BLAME_UNKNOWN, /* the trace saw too little */
+	BLAME_ARRIVES,
+	BLAME_NOBODY,  /* it was refused on purpose */
+	BLAME_SILENCE, /* no answer comes from beyond Weft's last hop */
+	BLAME_CLOSED_PORT,
+	BLAME_NODE,
+};
+
+struct blame {
+	enum blame_kind kind;
+	struct uid node;
+	bool is_of_answer;
+	char why[TEXT_LEN_MAX + 1]; /* for BLAME_NODE: a predicate, whose subject is the packet */
+};
+
+struct blame blame_of(struct diag_ctx *ctx, const struct trace_facts *facts,
+		      const struct journey *journey);
+
+/* ---- promises.c: tracing what keeps failing */
+
+enum promise {
+	PROMISE_NAMES,
+	PROMISE_OUTSIDE_NAMES,
+	PROMISE_PODS,
+	PROMISE_ROUTE,
+	PROMISE_EXIT,
+	PROMISE_PORT,
+};
+
+struct suspects *promises_new(void);
+void promises_traced(struct diag_ctx *ctx, const struct trace_facts *facts);
+void promises_run(struct diag_ctx *ctx);
+
 struct diag_ctx {
 	struct node_ctx *node;
 	struct member_ctx *member;
@@ -350,4 +399,5 @@ struct diag_ctx {
 	struct capture *capture;
 	struct trace *trace;           /* the running trace, or NULL */
 	struct trace_kept *trace_kept; /* the last trace for the web page, or NULL */
+	struct suspects *suspects;
 };

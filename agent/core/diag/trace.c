@@ -9,8 +9,9 @@
  * The receiver's node is asked first and stopped last, so it cannot miss a packet that the sender's
  * node has seen. A node that refuses or is silent is left out, and the answer says so.
  *
- * While the web page is open, the agent traces its own probes on an unreachable path. That trace
- * sends no extra packets, and an operator's trace on either node takes priority over it.
+ * The agent also traces by itself: connections that keep failing (promises.c), and while the web
+ * page is open, its own probes on an unreachable path. Such a trace sends no extra packets, and an
+ * operator's trace on either node takes priority over it.
  */
 #include "core/diag/private.h"
 
@@ -23,7 +24,7 @@ enum phase { PHASE_RECEIVER, PHASE_SENDER, PHASE_WAITING, PHASE_CLOSING, PHASE_C
 
 struct trace {
 	uint32_t client, number;
-	bool for_page; /* this is an automatic trace for the web page */
+	enum trace_purpose { FOR_OPERATOR, FOR_PAGE, FOR_PROMISE } purpose;
 	enum phase phase;
 	struct instant until; /* when the current phase times out */
 	/* When the sender reported that its tunnel packet had left, or instant_never() until
@@ -66,7 +67,7 @@ static void notify_side(struct diag_ctx *ctx, struct trace_side *side, enum capt
 	struct capture_message message = { .number = trace->number,
 					   .step = step,
 					   .flow = trace->facts.flow,
-					   .yields = trace->for_page,
+					   .yields = trace->purpose != FOR_OPERATOR,
 					   .send = trace->facts.sent,
 					   .answer = trace->facts.answer };
 
@@ -106,7 +107,7 @@ static void cancel_trace(struct diag_ctx *ctx)
 
 void trace_client_gone(struct diag_ctx *ctx, uint32_t client)
 {
-	if (ctx->trace && !ctx->trace->for_page && ctx->trace->client == client)
+	if (ctx->trace && ctx->trace->purpose == FOR_OPERATOR && ctx->trace->client == client)
 		cancel_trace(ctx);
 }
 
@@ -189,14 +190,15 @@ void diag_dial(struct diag_ctx *ctx, const struct uid *uid)
 		dial_somehow(ctx->member, member);
 }
 
-/* Starts the trace, and connects to the nodes at both ends of the flow. Returns false if neither
- * end is on a node of the cluster. */
-static bool begin_trace(struct diag_ctx *ctx, struct trace *trace)
+/* Starts the trace, and connects to the nodes with these names. Returns false if neither is a node
+ * of the cluster. */
+static bool begin_between(struct diag_ctx *ctx, struct trace *trace, const char *sender,
+			  const char *receiver)
 {
 	struct trace_side *sides = trace->facts.sides;
 
-	find_side(ctx, capture_sending_node(ctx, &trace->facts.flow), &sides[SENDER]);
-	find_side(ctx, capture_receiving_node(ctx, &trace->facts.flow), &sides[RECEIVER]);
+	find_side(ctx, sender, &sides[SENDER]);
+	find_side(ctx, receiver, &sides[RECEIVER]);
 	if (uid_is_zero(&sides[SENDER].uid) && uid_is_zero(&sides[RECEIVER].uid))
 		return false;
 	if (uid_eq(&sides[SENDER].uid, &sides[RECEIVER].uid))
@@ -212,12 +214,18 @@ static bool begin_trace(struct diag_ctx *ctx, struct trace *trace)
 	return true;
 }
 
+static bool begin_trace(struct diag_ctx *ctx, struct trace *trace)
+{
+	return begin_between(ctx, trace, capture_sending_node(ctx, &trace->facts.flow),
+			     capture_receiving_node(ctx, &trace->facts.flow));
+}
+
 void trace_requested(struct diag_ctx *ctx, const struct request *request)
 {
 	struct trace trace = { .client = request->client, .facts.sent = request->trace.send };
 	struct flow *flow = &trace.facts.flow;
 
-	if (ctx->trace && !ctx->trace->for_page) {
+	if (ctx->trace && ctx->trace->purpose == FOR_OPERATOR) {
 		answer_refuse(ctx->node, request->client, ANSWER_TRY_LATER,
 			      "try again in a few seconds",
 			      "another trace is running on this node");
@@ -244,7 +252,23 @@ void trace_requested(struct diag_ctx *ctx, const struct request *request)
 			      "neither address is on a node of this cluster");
 }
 
-/* ---- automatic traces for the web page */
+/* ---- automatic traces */
+
+bool trace_is_idle(const struct diag_ctx *ctx)
+{
+	return !ctx->trace && !ctx->capture->wanted;
+}
+
+void trace_attempt(struct diag_ctx *ctx, struct flow flow, bool answer, const struct uid *sender,
+		   const struct uid *receiver)
+{
+	struct trace trace = { .purpose = FOR_PROMISE, .facts = { flow, .answer = answer } };
+
+	assert(trace_is_idle(ctx));
+	(void)begin_between(ctx, &trace, node_name_of(ctx->node, sender),
+			    node_name_of(ctx->node, receiver));
+	trace_run(ctx);
+}
 
 static bool is_still_unreachable(const struct diag_ctx *ctx, const struct trace_kept *kept)
 {
@@ -282,7 +306,7 @@ static void trace_worst_path(struct diag_ctx *ctx)
 {
 	const struct peer *peer = worst_peer(&ctx->route->peers);
 	const struct path_verdict *path = peer ? &peer->verdict : NULL;
-	struct trace trace = { .for_page = true };
+	struct trace trace = { .purpose = FOR_PAGE };
 	struct path_ends ends;
 	bool out;
 
@@ -341,7 +365,7 @@ static void drop_stale_trace(struct diag_ctx *ctx)
 
 const Weft__Local__Trace *trace_kept(struct diag_ctx *ctx, int64_t *ret_age_ms)
 {
-	bool is_idle = !ctx->trace && !ctx->capture->wanted;
+	bool is_idle = trace_is_idle(ctx);
 
 	drop_stale_trace(ctx);
 	/* Trace again every five minutes (TRACE_PAUSE_MS), because the last trace may have seen
@@ -386,6 +410,15 @@ static bool has_seen_enough(struct diag_ctx *ctx)
 	       sender_dropped_it;
 }
 
+/* The other node is tracing too, and needs this one. */
+static bool gives_way(const struct trace *trace)
+{
+	const struct trace_side *sides = trace->facts.sides;
+
+	return trace->purpose == FOR_PROMISE && (sides[SENDER].news.step == CAPTURE_REFUSED ||
+						 sides[RECEIVER].news.step == CAPTURE_REFUSED);
+}
+
 static bool is_capturing(const struct trace_side sides[static TRACE_SIDES])
 {
 	return sides[SENDER].news.step == CAPTURE_RUNS || sides[RECEIVER].news.step == CAPTURE_RUNS;
@@ -400,7 +433,7 @@ void trace_run(struct diag_ctx *ctx)
 	drop_stale_trace(ctx);
 	if (!trace)
 		return;
-	if (trace->for_page && capture_is_for_peer(ctx) && !ctx->capture->yields) {
+	if (trace->purpose != FOR_OPERATOR && capture_is_for_peer(ctx) && !ctx->capture->yields) {
 		cancel_trace(ctx);
 		return;
 	}
@@ -408,11 +441,11 @@ void trace_run(struct diag_ctx *ctx)
 		move_trace(ctx, PHASE_SENDER, TRACE_ASK_MS);
 	if (trace->phase == PHASE_SENDER && begin_side(ctx, &sides[SENDER]))
 		move_trace(ctx, PHASE_WAITING,
-			   trace->for_page       ? TRACE_PROBE_WAIT_MS
-			   : trace->facts.answer ? TRACE_ANSWER_MS
-						 : TRACE_WAIT_MS);
+			   trace->purpose != FOR_OPERATOR ? TRACE_PROBE_WAIT_MS
+			   : trace->facts.answer          ? TRACE_ANSWER_MS
+							  : TRACE_WAIT_MS);
 	if (trace->phase == PHASE_WAITING &&
-	    (has_seen_enough(ctx) || instant_reached(now, trace->until))) {
+	    (has_seen_enough(ctx) || gives_way(trace) || instant_reached(now, trace->until))) {
 		trace->facts.had_time =
 			trace->receiver_first &&
 			!instant_after(trace->left_at, instant_add_ms(now, -TRACE_FLIGHT_MS));
@@ -422,8 +455,10 @@ void trace_run(struct diag_ctx *ctx)
 	if (trace->phase != PHASE_CLOSING ||
 	    (is_capturing(sides) && !instant_reached(now, trace->until)))
 		return;
-	if (trace->for_page)
+	if (trace->purpose == FOR_PAGE)
 		keep_facts(ctx->trace_kept, &trace->facts);
+	else if (trace->purpose == FOR_PROMISE)
+		promises_traced(ctx, &trace->facts);
 	else
 		answer_message(ctx->node, trace->client)->trace =
 			trace_hops_report(ctx, &trace->facts);

@@ -107,6 +107,7 @@ void report_ipam_all_pods(struct status_ctx *ctx, Weft__Local__Status *report, u
 void report_faults(struct status_ctx *ctx, Weft__Local__Status *report);
 void report_access(struct status_ctx *ctx, Weft__Local__Status *report);
 Weft__Local__Route *report_access_route(struct status_ctx *ctx, const struct access_entry *entry);
+void report_promises(struct status_ctx *ctx, Weft__Local__Status *report);
 void report_ports(struct status_ctx *ctx, Weft__Local__Status *report);
 /* Formats a visitor's address, or its IPv6 prefix. */
 const char *report_ports_source(struct status_ctx *ctx, struct ip_prefix source);
@@ -174,6 +175,7 @@ struct status_ctx {
 	/* The latest findings of the checks on this host's configuration, in a copy that we
 	 * free. */
 	struct host_fault *host_faults;
+	struct broken_promise promise, remark;
 };
 
 /* ---- report_containers.c: the named containers on all nodes */

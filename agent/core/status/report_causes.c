@@ -367,4 +367,5 @@ void report_causes(struct status_ctx *ctx, Weft__Local__Status *report)
 		acl_excess(ctx->policy->policies, &ctx->out->arena), NULL);
 	add_own(ctx, report, FAULT_FOREIGN_PODS, report_foreign_pods(ctx), NULL);
 	add_bypass(ctx, report);
+	report_promises(ctx, report);
 }

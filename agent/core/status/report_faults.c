@@ -67,20 +67,25 @@ static void add_cause(struct fault_list *found, const char *finder, const struct
 {
 	struct status_ctx *ctx = found->ctx;
 	bool of_peer = !uid_is_zero(&cause->peer);
+	bool is_promise = cause->cause >= FAULT_BREAKS_NAMES && cause->cause <= FAULT_BREAKS_PORT;
 	struct fault_draft fault = {
 		.code = cause->cause,
 		.node = of_peer ? node_name_of(ctx->node, &cause->peer) : finder,
 		.witness = of_peer ? finder : NULL,
-		.next = of_peer || cause->cause == FAULT_NO_FILES
+		.next = (of_peer && !is_promise) || cause->cause == FAULT_NO_FILES
 				? NULL
 				: out_text(ctx->out, "run 'weftctl status' on %s", finder),
 		.since_s = (uint64_t)cause->minute * 60,
 	};
 
 	/* A record can contain any fault code, so we filter them. A node may blame a peer only for
-	 * what it can see from outside, such as a duplicate name or a wrong secret. About itself it
-	 * may report faults, but not warnings. */
-	if (of_peer ? fault.code >= FAULT_NAME_IN_USE && fault.code <= FAULT_WRONG_SECRET
+	 * what it can see from outside, such as a duplicate name, a wrong secret or a traced packet.
+	 * About itself it may report faults, but not warnings. */
+	if (is_promise && ctx->promise.code &&
+	    strcmp(fault.node, node_name_of(ctx->node, &ctx->promise.node)) == 0)
+		return; /* our own finding is probably of the same cause, and says more */
+	if (of_peer ? is_promise ||
+			      (fault.code >= FAULT_NAME_IN_USE && fault.code <= FAULT_WRONG_SECRET)
 		    : fault_row(fault.code)->level <= IS_ABSENCE)
 		add_fault(found, fault);
 }

@@ -16,6 +16,7 @@
 #include <assert.h>
 #include <stdint.h>
 
+#include "base/firewall_hint.h"
 #include "base/instant.h"
 #include "core/access/access.h"
 #include "core/api/metrics.h"
@@ -34,6 +35,18 @@ struct status_ctx;
 /* ---- health.c: receiving the findings of the periodic host checks */
 
 void health_host_checked(struct status_ctx *ctx, size_t n, const struct host_fault *faults);
+
+/* ---- report_promises.c: receiving what diag/ has found out about real connections */
+
+struct broken_promise {
+	enum fault_code code; /* FAULT_NONE if there is nothing to report */
+	struct uid node;
+	char why[2 * TEXT_LEN_MAX + 1];
+	char command[HINT_MAX]; /* to run on that node; may be empty */
+};
+
+void report_promises_set(struct status_ctx *ctx, const struct broken_promise *fault,
+			 const struct broken_promise *remark);
 
 /* ---- report*.c: answering status, readiness and metrics requests */
 

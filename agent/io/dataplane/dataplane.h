@@ -429,6 +429,7 @@ uint64_t ebpf_count(const struct ebpf *ebpf, enum ebpf_counter counter);
 
 /* Removes Weft's eBPF filters from all links. Returns how many it removed, or a negative errno. */
 int ebpf_sweep(struct netlink *route, struct err *err);
+bool ebpf_veth_has_foreign_filters(const char *name);
 
 /* ---- mirror.c */
 

@@ -151,18 +151,22 @@ int ebpf_sweep(struct netlink *route, struct err *err)
 	return result;
 }
 
-static void note_filter(void *found, const struct nlmsghdr *message)
+struct filter_search {
+	uint32_t last_own; /* our priorities run from PRIORITY_EBPF to this one */
+	bool has_foreign;
+};
+
+static void note_filter(void *arg, const struct nlmsghdr *message)
 {
 	uint32_t priority = ((const struct tcmsg *)mnl_nlmsg_get_payload(message))->tcm_info >> 16;
+	struct filter_search *search = arg;
 
-	if (priority != PRIORITY_EBPF && priority != PRIORITY_RELAY_OWN &&
-	    priority != PRIORITY_RELAY_OTHERS)
-		*(bool *)found = true;
+	search->has_foreign |= priority < PRIORITY_EBPF || priority > search->last_own;
 }
 
-static bool has_foreign_filters(struct netlink *route, uint32_t ifindex)
+static bool has_foreign_filters(struct netlink *route, uint32_t ifindex, uint32_t last_own)
 {
-	bool found = false;
+	struct filter_search search = { last_own };
 
 	for (size_t i = 0; i < 2; i++) {
 		char buffer[64];
@@ -170,8 +174,22 @@ static bool has_foreign_filters(struct netlink *route, uint32_t ifindex)
 			netlink_request(buffer, RTM_GETTFILTER, sizeof(struct tcmsg));
 
 		rtnl_tc_address(request, ifindex, filter_parents[i], 0, 0);
-		(void)netlink_dump(route, request, note_filter, NULL, &found, NULL);
+		(void)netlink_dump(route, request, note_filter, NULL, &search, NULL);
 	}
+	return search.has_foreign;
+}
+
+bool ebpf_veth_has_foreign_filters(const char *name)
+{
+	struct netlink route;
+	uint32_t ifindex;
+	bool found;
+
+	if (strncmp(name, "wf", 2) != 0 || netlink_open(&route, NETLINK_ROUTE, NULL) < 0)
+		return false;
+	ifindex = veth_link_index(&route, name);
+	found = ifindex && has_foreign_filters(&route, ifindex, PRIORITY_EBPF);
+	netlink_close(&route);
 	return found;
 }
 
@@ -275,7 +293,7 @@ static bool examine_link(struct netlink *route, struct ebpf_link *link)
 	link->may_bypass = rtnl_get_link_at(route, link->ifindex, &found) &&
 			   strcmp(found.qdisc, "noqueue") == 0 &&
 			   (strcmp(found.kind, "veth") != 0 || found.peer_nsid != RTNL_NO_NSID) &&
-			   !has_foreign_filters(route, link->ifindex);
+			   !has_foreign_filters(route, link->ifindex, PRIORITY_RELAY_OTHERS);
 	return true;
 }
 

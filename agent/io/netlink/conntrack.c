@@ -263,6 +263,44 @@ static int dump_flows(uint32_t status, netlink_visit visit, void *arg, struct er
 	return result;
 }
 
+/* ---- the fate of one attempt */
+
+static void note_answer(void *ret, const struct nlmsghdr *entry)
+{
+	const struct nlattr *attrs[CTA_MAX + 1], *tcp;
+
+	attr_table(entry, sizeof(struct nfgenmsg), attrs, CTA_MAX + 1);
+	tcp = netlink_attr_in(attrs[CTA_PROTOINFO], CTA_PROTOINFO_TCP);
+	*(bool *)ret = attr_be32(attrs[CTA_STATUS], 0) & IPS_SEEN_REPLY &&
+		       attr_u8(netlink_attr_in(tcp, CTA_PROTOINFO_TCP_STATE), 0) !=
+			       TCP_CONNTRACK_SYN_RECV;
+}
+
+int conntrack_is_answered(struct netlink *netfilter, const struct conntrack_tuple *client)
+{
+	uint32_t buffer[32] = { 0 };
+	struct nlmsghdr *request =
+		set_family(AF_INET, netlink_request(buffer, CTNETLINK | IPCTNL_MSG_CT_GET,
+						    sizeof(struct nfgenmsg)));
+	struct nlattr *tuple = mnl_attr_nest_start(request, CTA_TUPLE_ORIG);
+	struct nlattr *part = mnl_attr_nest_start(request, CTA_TUPLE_IP);
+	bool is_answered = false;
+	int result;
+
+	mnl_attr_put(request, CTA_IP_V4_SRC, 4, client->ip.b);
+	mnl_attr_put(request, CTA_IP_V4_DST, 4, client->to_ip.b);
+	mnl_attr_nest_end(request, part);
+	part = mnl_attr_nest_start(request, CTA_TUPLE_PROTO);
+	mnl_attr_put_u8(request, CTA_PROTO_NUM, client->protocol);
+	mnl_attr_put_u16(request, CTA_PROTO_SRC_PORT, htons(client->port));
+	mnl_attr_put_u16(request, CTA_PROTO_DST_PORT, htons(client->to_port));
+	mnl_attr_nest_end(request, part);
+	mnl_attr_nest_end(request, tuple);
+	result = netlink_ask(netfilter, request, note_answer, &is_answered, &(struct err){ 0 });
+	/* A packet that was dropped leaves no entry, and nor does one that was refused. */
+	return result < 0 && result != -ENOENT ? result : is_answered;
+}
+
 /* ---- the pods and the visitor with the most conntrack entries */
 
 enum { SUSPECTS = 32 };

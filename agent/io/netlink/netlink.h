@@ -693,6 +693,10 @@ int conntrack_purge(size_t n, const struct conntrack_address *addresses, struct 
 		    const struct port_mappings *ports, const struct conntrack_moves *moves,
 		    struct conntrack_judge judge, struct conntrack_asked *asked, struct err *err);
 
+/* Whether the server of this IPv4 flow has answered, and with TCP, whether the client has heard it.
+ * Returns 1 or 0, or a negative errno if conntrack cannot be asked. */
+int conntrack_is_answered(struct netlink *netfilter, const struct conntrack_tuple *client);
+
 struct conntrack_flows {
 	size_t n, cap;
 	struct flow *items; /* the flows; the caller frees the array, even after a failure */

@@ -42,6 +42,7 @@ const struct chain_row base_chains[] = {
 	/* We check the source of each fragment. Otherwise a forged fragment could become part of
 	 * another pod's packet, or be quoted in an ICMP error to the address that it claims. */
 	ON(PRE_ROUTING, "filter", "prerouting", BEFORE_DEFRAG, ALWAYS),
+	ON(PRE_ROUTING, "filter", "publish_sample", BEFORE_DEFRAG + 1, ALWAYS),
 	/* Packets that are dropped or untracked up to here create no conntrack entry. */
 	ON(PRE_ROUTING, "filter", "relay_wg", RAW, RELAYING),
 	ON(PRE_ROUTING, "filter", "before_conntrack", CONNTRACK - 1, FAST_PATH),

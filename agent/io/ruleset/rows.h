@@ -134,7 +134,8 @@ enum keyword {
 	/* A local program sent the packet, with an SO_PRIORITY that any user may set. The agent's
 	 * probes use a higher priority, and do not match. */
 	UNPRIVILEGED,
-	UDP_SPORT, /* takes an enum port, as does UDP_DPORT */
+	FORWARDED_QUERY, /* has the SO_PRIORITY with which weft-dns asks other servers */
+	UDP_SPORT,       /* takes an enum port, as does UDP_DPORT */
 	UDP_DPORT,
 	TO_PORT_53, /* takes IPPROTO_UDP or IPPROTO_TCP */
 	TO_WEFT_DNS,
@@ -147,7 +148,8 @@ enum keyword {
 	FROM_OTHER_PORT, /* the source port is not one of Weft's; as slow as TO_WEFT_PORT */
 	DPORT_IN,        /* the protocol and the destination port are in the given set */
 	TCP_SYN,
-	TCP_WITH, /* TCP with all of the given flags */
+	TCP_OPENS, /* a SYN without ACK */
+	TCP_WITH,  /* TCP with all of the given flags */
 	NEIGHBOUR_DISCOVERY,
 	ANY_DISCOVERY, /* neighbour discovery, router discovery or a redirect */
 	/* The packet is not a fragment. This must follow a match of UNDERLAY_IP, which checks the
@@ -224,6 +226,7 @@ enum keyword {
 	LIMIT_BY_SADDR,
 	LIMIT_BY_DADDR,
 	REPORT_FLOW,
+	SAMPLE,
 };
 
 enum { IS = NFT_CMP_EQ, NOT = NFT_CMP_NEQ, STEPS_MAX = 7 };

@@ -29,6 +29,7 @@ static void each_unmasqueraded(const struct ruleset_settings *settings, struct i
 
 static const struct chain_row chains[] = {
 	{ { "from_pods" }, ALWAYS },
+	{ { "sample_attempts" }, ALWAYS },
 	{ { "outside_to_range" }, ALWAYS },
 	{ { "overlay_to_host" }, PLAIN_MACHINE },
 	{ { "check_nat" }, ALWAYS },
@@ -56,7 +57,7 @@ static const struct row rows[] = {
 	{ "from_pods", "pods do not reach the node's loopback", ALWAYS,
 	  { { DADDR, LOOPBACK }, { IIF, LO, NOT }, { COUNT_DROP, DROP_LOOPBACK } } },
 	{ "from_pods", "a pod's own address", ALWAYS,
-	  { { SENDER_OWNS, IP_SADDR }, { ACCEPT } } },
+	  { { SENDER_OWNS, IP_SADDR }, { GOTO, .name = "sample_attempts" } } },
 	{ "from_pods", "the mirror returns a TCP probe", ALWAYS,
 	  { { IIF, MIRROR_PEER }, { TCP_DPORT, PROBES }, { FROM_OVERLAY_IP }, { REFLECT },
 	    { ACCEPT } } },
@@ -81,6 +82,11 @@ static const struct row rows[] = {
 	 * when it starts. */
 	{ "from_pods", "no other IPv6", ALWAYS,
 	  { { DROP } } },
+
+	{ "sample_attempts", "the agent checks that connections are answered", ALWAYS,
+	  { { TCP_OPENS }, { SAMPLE, NFT_ATTEMPTS } } },
+	{ "sample_attempts", "the agent checks that queries are answered", NAMES,
+	  { { TO_PORT_53, IPPROTO_UDP }, { DADDR, PODS_DNS }, { SAMPLE, NFT_ATTEMPTS } } },
 
 	/* Most VXLAN packets arrive on the underlay interface. The rule after next would handle
 	 * them too, but catching them here saves them the slower name match for pods' veths.
@@ -200,6 +206,8 @@ static const struct row rows[] = {
 	  { { UDP_SPORT, PROBES }, { BARE_PROBE }, { SET_SPORT, WG } } },
 	{ "output", "WireGuard's packets need no conntrack", HAS_UNDERLAY,
 	  { { UDP_SPORT, WG }, { NOTRACK }, { ACCEPT } } },
+	{ "output", "the agent checks that queries are answered", NAMES,
+	  { { TO_PORT_53, IPPROTO_UDP }, { FORWARDED_QUERY }, { SAMPLE, NFT_ATTEMPTS } } },
 
 	/* A pod could send to a NodePort that DNAT redirects to one of Weft's ports. The pod's own
 	 * node sees a harmless port and masquerades the packet, so here it would seem to come from

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The rules that open the published ports on a front node. Their base chains are of the type nat,
- * and so see only a flow's first packet. A visitor's packet gets a target's address as its
+ * The rules that open the published ports on a front node. Most of their base chains are of the type
+ * nat, and so see only a flow's first packet. A visitor's packet gets a target's address as its
  * destination, keeps its source, and is then routed like any other packet for a pod.
  */
 #include "io/ruleset/rows.h"
@@ -75,15 +75,18 @@ static void each_host_of_targets(const struct ruleset_settings *settings, struct
 /* ---- the chains and rules */
 
 static const struct chain_row chains[] = {
-	{ { "publish_addresses" }, ALWAYS },
-	{ { "publish_ports" }, ALWAYS },
-	{ { "publish_*" }, ALWAYS, rules_each_open_range },
-	{ { "publish_disguise" }, ALWAYS },
-	{ { 0 } },
+	{ { "publish_sample_ports" }, ALWAYS }, { { "publish_addresses" }, ALWAYS },
+	{ { "publish_ports" }, ALWAYS },        { { "publish_*" }, ALWAYS, rules_each_open_range },
+	{ { "publish_disguise" }, ALWAYS },     { { 0 } },
 };
 
 /* clang-format off */
 static const struct row rows[] = {
+	{ "publish_sample", "a new connection", ALWAYS,
+	  { { TCP_OPENS }, { GOTO, .name = "publish_sample_ports" } } },
+	{ "publish_sample_ports", "the agent checks that visitors are answered", ALWAYS,
+	  { { ITS_PORTS }, { TO_THIS_HOST }, { SAMPLE, NFT_VISITS } }, rules_each_open_range },
+
 	{ "publish_prerouting", "from other machines, and from pods", ALWAYS,
 	  { { GOTO, .name = "publish_addresses" } } },
 	{ "publish_output", "from this host's programs", ALWAYS,

@@ -412,6 +412,39 @@ void ruleset_read_busy_blocks(struct ruleset *ruleset, struct bitmap *blocks)
 	}
 }
 
+struct sample_reading {
+	struct ruleset_samples *samples;
+	bool is_visit;
+};
+
+/* Each part of a key fills a register of four bytes. */
+static void add_sample(void *arg, const uint8_t *key)
+{
+	const struct sample_reading *reading = arg;
+	struct reader r = reader_of((struct bytes){ key, key ? 18 : 0 });
+	struct ruleset_samples *all = reading->samples;
+	struct conntrack_tuple tuple;
+
+	tuple.ip = ip_from4(reader_be32(&r));
+	tuple.to_ip = ip_from4(reader_be32(&r));
+	tuple.protocol = (uint8_t)(reader_be32(&r) >> 24);
+	tuple.to_port = (uint16_t)(reader_be32(&r) >> 16);
+	tuple.port = reader_be16(&r);
+	if (key)
+		*VEC_PUSH(all->items, all->n, all->cap) =
+			(struct ruleset_sample){ tuple, reading->is_visit };
+}
+
+void ruleset_read_samples(struct ruleset *ruleset, struct ruleset_samples *ret)
+{
+	for (enum ruleset_set set = NFT_ATTEMPTS; set <= NFT_VISITS; set++)
+		if (ruleset_items_find(&ruleset->have, NFT_ITEM_SET, nft_sets[set].name))
+			(void)ruleset_read_elements(ruleset->nl, &nft_sets[set], add_sample,
+						    &(struct sample_reading){ ret,
+									      set == NFT_VISITS },
+						    &(struct err){ 0 });
+}
+
 struct asked_reading {
 	struct conntrack_asked *asked;
 	size_t key_len;

@@ -116,6 +116,10 @@ enum ruleset_set {
 	 * conntrack for that pod's flows (see ruleset_read_asked()). */
 	NFT_ASKED_PODS,
 	NFT_ASKED_PODS6,
+	/* Maps from client . server . protocol . port to the client's port, of one recent attempt
+	 * (docs/internals/promises.md). Our rules fill them. */
+	NFT_ATTEMPTS,
+	NFT_VISITS,
 	NFT_DNS_RATES, /* our rules keep each host veth's rate of DNS queries here */
 	NFT_PODS,      /* pairs of a host veth and the address that its pod may send from */
 	NFT_FORWARDING_ENABLED, /* devices whose forwarding we switched on */
@@ -417,6 +421,20 @@ bool ruleset_can_mirror(const struct ruleset *ruleset);
 /* Sets a bit in `blocks` for each address block to which a packet has gone in the last two seconds.
  * The agent uses this to wake the pairs that were resting. */
 void ruleset_read_busy_blocks(struct ruleset *ruleset, struct bitmap *blocks);
+
+/* A sample lasts for two readings at this interval. */
+enum { SAMPLES_READ_MS = 2000, SAMPLE_MS = 2 * SAMPLES_READ_MS + 200 };
+
+struct ruleset_samples {
+	size_t n, cap;
+	struct ruleset_sample {
+		struct conntrack_tuple tuple;
+		bool is_visit;
+	} * items; /* on the heap */
+};
+
+/* Adds the attempts that the rules have sampled lately. */
+void ruleset_read_samples(struct ruleset *ruleset, struct ruleset_samples *ret);
 /*
  * Marks in `asked` the remote pods to which a local pod has opened a non-TCP flow within the last
  * NFT_ASKED_MS. Returns false if the rules that record these pods are missing or may have been

@@ -357,6 +357,8 @@ static void match_tcp_flags(struct nftnl_rule *rule, const struct step *step)
 {
 	if (step->keyword == TCP_SYN)
 		nft_match_tcp_flags(rule, TH_SYN | TH_RST, IS, TH_SYN);
+	else if (step->keyword == TCP_OPENS)
+		nft_match_tcp_flags(rule, TH_SYN | TH_ACK, IS, TH_SYN);
 	else
 		nft_match_tcp_flags(rule, (uint8_t)step->operand, IS, (uint8_t)step->operand);
 }
@@ -392,6 +394,9 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 	case UNPRIVILEGED:
 		nft_match_unprivileged(rule);
 		break;
+	case FORWARDED_QUERY:
+		nft_match_meta_u32(rule, NFT_META_PRIORITY, IS, WEFT_DNS_PRIORITY);
+		break;
 	case UDP_SPORT:
 	case UDP_DPORT:
 		nft_match_udp_port(rule, step->keyword == UDP_SPORT ? SPORT : DPORT,
@@ -422,6 +427,7 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 		match_ports(rule, step);
 		break;
 	case TCP_SYN:
+	case TCP_OPENS:
 	case TCP_WITH:
 		match_tcp_flags(rule, step);
 		break;
@@ -787,6 +793,18 @@ static void load_flow(struct nftnl_rule *rule, bool is_answer, uint8_t len)
 	load_protocol_and_port(rule, is_answer ? SPORT : DPORT, NFT_REG32_00 + 2 * words);
 }
 
+/* The first attempt stays until it expires, so that the agent can see what became of it. */
+static void add_sample(struct nftnl_rule *rule, const char *map)
+{
+	struct nftnl_expr *dynset;
+
+	load_flow(rule, false, 4);
+	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, SPORT, 2, NFT_REG_2);
+	dynset = nft_remember(rule, map, SAMPLE_MS);
+	nftnl_expr_set_u32(dynset, NFTNL_EXPR_DYNSET_OP, NFT_DYNSET_OP_ADD);
+	nftnl_expr_set_u32(dynset, NFTNL_EXPR_DYNSET_SREG_DATA, NFT_REG_2);
+}
+
 static void add_flows_step(struct builder *b, const struct step *step)
 {
 	enum {
@@ -816,6 +834,9 @@ static void add_flows_step(struct builder *b, const struct step *step)
 				   NFTNL_EXPR_LOG_SNAPLEN, REPORTED_BYTES);
 		load_flow(b->rule, is_answer, len);
 		nft_remember(b->rule, set, REMEMBER_MS);
+		break;
+	case SAMPLE:
+		add_sample(b->rule, set);
 		break;
 	default:
 		assert(false && "not a step for flows");

@@ -14,6 +14,7 @@
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_conntrack_tuple_common.h>
 #include <net/if.h>
+#include <netinet/tcp.h>
 #include <stdio.h>
 
 #include "base/bytes.h"
@@ -50,7 +51,7 @@ enum nft_capture_role {
 enum {
 	GATE_MS = 20000, /* marking stops after this time, which is longer than any capture */
 	MARKS_PER_SECOND = 5,
-	FIRST = -500,      /* a chain priority that runs before Weft's main table */
+	FIRST = -1000000,  /* a chain priority that runs before any firewall's */
 	BEHIND_DNAT = -99, /* runs just after DNAT has translated a Service's address to a pod's */
 	LAST = INT32_MAX - 1, /* runs after everything except conntrack's confirmation */
 	TYPE_NFPROTO = 2,
@@ -90,13 +91,14 @@ static void match_bytes(struct nftnl_rule *rule, uint32_t offset, const void *da
 	nft_compare(rule, NFT_CMP_EQ, data, len);
 }
 
-static void match_packet(struct nftnl_rule *rule, const struct want_capture *want)
+static void match_packet(struct nftnl_rule *rule, const struct chain *chain,
+			 const struct want_capture *want)
 {
 	const struct flow *flow = &want->flow;
 	uint16_t port = htons(want->public_port ?: flow->port);
 
 	nft_match_prefix(rule, IP_SADDR, NFT_CMP_EQ, ip_prefix_of_host(flow->from));
-	if (want->public_port)
+	if (want->public_port || (want->is_masqueraded && chain->priority == FIRST))
 		nft_match_local_destination(rule);
 	else
 		nft_match_prefix(rule, IP_DADDR, NFT_CMP_EQ, ip_prefix_of_host(flow->to));
@@ -104,6 +106,8 @@ static void match_packet(struct nftnl_rule *rule, const struct want_capture *wan
 		nft_match_meta_u8(rule, NFT_META_L4PROTO, NFT_CMP_EQ, flow->protocol);
 	if (port)
 		match_bytes(rule, want->answer ? SPORT : DPORT, &port, sizeof(port));
+	if (want->only_openings && flow->protocol == PROTOCOL_TCP)
+		nft_match_tcp_flags(rule, want->answer ? TH_SYN | TH_RST : TH_SYN, NFT_CMP_NEQ, 0);
 }
 
 /* Matches VXLAN packets that carry the flow. The nftrace flag does not cross the tunnel, so we
@@ -207,7 +211,7 @@ static void put_chain(struct netlink_batch *batch, const struct chain *chain,
 	else if (chain->role == NFT_CAPTURE_TUNNEL)
 		match_tunnel(rule, want);
 	else if (chain->role == NFT_CAPTURE_PACKET)
-		match_packet(rule, want);
+		match_packet(rule, chain, want);
 	else
 		nft_match_direction(rule, IP_CT_DIR_REPLY);
 	if (chain->role <= NFT_CAPTURE_TUNNEL)

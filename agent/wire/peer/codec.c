@@ -587,6 +587,7 @@ static const struct pb_field packet_trace_fields[] = {
 	{ FIELD(PACKET_TRACE, rule_is_partial, rule_is_partial), PB_BOOL },
 	{ FIELD(PACKET_TRACE, tests_port, tests_port), PB_BOOL },
 	{ FIELD(PACKET_TRACE, excludes_port, excludes_port), PB_BOOL },
+	{ FIELD(PACKET_TRACE, is_reset, is_reset), PB_BOOL },
 };
 static const struct pb_table packet_trace_table = { &weft__peer__packet_trace__descriptor,
 						    FIELDS(packet_trace_fields) };
@@ -598,6 +599,7 @@ static const struct pb_field route_lookup_fields[] = {
 	{ FIELD(ROUTE_LOOKUP, neighbour, neighbour), PB_IP },
 	{ FIELD(ROUTE_LOOKUP, remote, remote), PB_IP },
 	{ FIELD(ROUTE_LOOKUP, mtu, mtu), PB_NUMBER },
+	{ FIELD(ROUTE_LOOKUP, has_filter, has_filter), PB_BOOL },
 };
 
 static bool is_empty_route_lookup(const void *ours)

@@ -1,0 +1,434 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Notices that a promise to the user is broken, whatever the cause (docs/internals/promises.md).
+ * The kernel tells us which sampled attempts were answered. What keeps failing is a "suspect",
+ * whose next attempt we trace, and then its answer. blame.c reads each trace.
+ */
+#include "core/diag/private.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/text.h"
+#include "base/xalloc.h"
+#include "weft/containers.h"
+#include "weft/net.h"
+
+enum {
+	SUSPECTS_MAX = 32,
+	/* A container that starts or stops causes failures for a moment. */
+	FAILS_FOR_MS = 4000,
+	FORGET_MS = 60000,
+	RETRY_MS = 1000,
+	RETRY_DOUBLINGS = 8,
+	/* A fault is traced again, because its cause may give way to a harmless one. */
+	REVIEW_MS = 30000,
+	/* Within what the other nodes grant to automatic traces (capture.c). */
+	TRACE_BURST = CAPTURE_BURST / 4,
+};
+
+static const struct {
+	enum fault_code code;
+	/* The parts of a flow that tell its suspect from others. */
+	bool by_client, by_server;
+} promises[] = {
+	[PROMISE_NAMES] = { FAULT_BREAKS_NAMES, true, false },
+	[PROMISE_OUTSIDE_NAMES] = { FAULT_BREAKS_OUTSIDE_NAMES, false, false },
+	[PROMISE_PODS] = { FAULT_BREAKS_PODS, true, true },
+	[PROMISE_ROUTE] = { FAULT_BREAKS_ROUTE, true, true },
+	[PROMISE_EXIT] = { FAULT_BREAKS_EXIT, true, false },
+	[PROMISE_PORT] = { FAULT_BREAKS_PORT, false, false },
+};
+
+/* What an attempt is meant to do. It begins on this node. */
+struct errand {
+	enum promise promise;
+	struct flow flow; /* a visitor's leads to the target, and not to the public address */
+	struct uid far_node;
+	uint16_t public_port;
+	bool is_single_port; /* much of a published range is closed at any time */
+};
+
+struct suspect {
+	struct errand errand;
+	struct instant first_failed, last_failed, traced_at, due;
+	uint8_t n_in_vain;   /* traces in a row that saw too little */
+	bool follows_answer; /* the attempt arrives, so the next trace is of the answer */
+	struct blame last;   /* of the latest trace that came to an end */
+	bool is_confirmed;   /* the trace before it agrees */
+	char advice[HINT_MAX];
+};
+
+struct suspects {
+	size_t n;
+	struct suspect items[SUSPECTS_MAX];
+	struct errand traced;
+	struct ratelimit traces;
+};
+
+/* ---- which promise an attempt tests */
+
+static bool find_target(struct diag_ctx *ctx, struct errand *errand)
+{
+	const struct want_front *front = &ctx->access->want.front;
+	struct flow *flow = &errand->flow;
+
+	for (size_t i = 0; i < front->n_open; i++) {
+		struct port_range ports = front->open[i].ports;
+		struct address_list targets = front->open[i].publication->chosen;
+
+		if (!port_range_has(ports, flow->protocol, flow->port) || targets.n == 0)
+			continue;
+		errand->public_port = flow->port;
+		errand->is_single_port = ports.first == ports.last;
+		flow->to = ip_from4(targets.items[0]);
+		flow->port = (uint16_t)(flow->port - ports.first + ports.to);
+		return ports_of_flow(ctx->access, flow) != 0;
+	}
+	return false;
+}
+
+static const struct uid *owner_of(const struct diag_ctx *ctx, const struct ip *ip)
+{
+	return flow_owner_of(ctx->policy, ip_to4(ip));
+}
+
+/* Returns the node at which the attempt should end or leave, or NULL if nothing is promised. */
+static const struct uid *find_promise(struct diag_ctx *ctx, const struct attempt *attempt,
+				      struct errand *ret)
+{
+	const struct uid *self = &ctx->settings->uid, *gateway;
+	const struct flow *flow = &ret->flow;
+	const struct access_entry *route;
+
+	*ret = (struct errand){ PROMISE_PORT, attempt->flow };
+	if (attempt->is_visit)
+		return find_target(ctx, ret) ? owner_of(ctx, &flow->to) : NULL;
+	if (flow->protocol == PROTOCOL_UDP) {
+		bool is_of_pod = pods_by_ip(&ctx->ipam->pods, ip_to4(&flow->from));
+
+		ret->promise = is_of_pod ? PROMISE_NAMES : PROMISE_OUTSIDE_NAMES;
+		return is_of_pod || !owner_of(ctx, &flow->to) ? self : NULL;
+	}
+	ret->promise = PROMISE_PODS;
+	if (owner_of(ctx, &flow->to))
+		return slices_name_of(ctx->policy, ip_to4(&flow->to)) ? owner_of(ctx, &flow->to)
+								      : NULL;
+	route = routes_of_flow(ctx->access, flow);
+	gateway = route ? routes_gateway(ctx->access, route, self) : NULL;
+	if (!gateway || agreements_are_awaited(ctx->access, route, gateway, NULL))
+		return NULL;
+	ret->promise = route->kind == ACCESS_EXIT ? PROMISE_EXIT : PROMISE_ROUTE;
+	return gateway;
+}
+
+/* Status has better words for a broken path, or for a cause that this node has found. */
+static bool is_explained(const struct diag_ctx *ctx, const struct errand *errand)
+{
+	const struct path_verdict *path = verdict_find(ctx->route, &errand->far_node);
+
+	if (fault_row(ctx->route->faults.cause.cause)->level == IS_CAUSE)
+		return true;
+	return !uid_eq(&errand->far_node, &ctx->settings->uid) &&
+	       ((path && path->state > PATH_REACHABLE) ||
+		suspicions_presence(ctx->member, &errand->far_node) != LIVENESS_ALIVE);
+}
+
+/* ---- the list of suspects */
+
+static struct suspect *find_suspect(struct suspects *all, const struct errand *errand)
+{
+	const struct flow *flow = &errand->flow;
+
+	for (size_t i = 0; i < all->n; i++) {
+		const struct errand *other = &all->items[i].errand;
+
+		if (other->promise == errand->promise &&
+		    other->public_port == errand->public_port &&
+		    (!promises[other->promise].by_client ||
+		     ip_eq(&other->flow.from, &flow->from)) &&
+		    (!promises[other->promise].by_server ||
+		     (ip_eq(&other->flow.to, &flow->to) && other->flow.port == flow->port)))
+			return &all->items[i];
+	}
+	return NULL;
+}
+
+static bool is_broken(const struct suspect *suspect)
+{
+	return suspect->is_confirmed && suspect->last.kind == BLAME_NODE;
+}
+
+/* One container that scans must not hide the others' troubles, so each has only a share. */
+static struct suspect *add_suspect(struct diag_ctx *ctx, const struct errand *errand)
+{
+	struct suspects *all = ctx->suspects;
+	size_t n_alike = 0;
+
+	for (size_t i = 0; i < all->n; i++)
+		n_alike += ip_eq(&all->items[i].errand.flow.from, &errand->flow.from);
+	if (all->n == SUSPECTS_MAX || n_alike == SUSPECTS_MAX / 4)
+		return NULL;
+	all->items[all->n] = (struct suspect){ .first_failed = ctx->out->now };
+	return &all->items[all->n++];
+}
+
+static void remove_suspect(struct diag_ctx *ctx, struct suspect *suspect)
+{
+	*suspect = ctx->suspects->items[--ctx->suspects->n];
+}
+
+static void note_attempt(struct diag_ctx *ctx, const struct attempt *attempt)
+{
+	struct errand errand;
+	const struct uid *far_node = find_promise(ctx, attempt, &errand);
+	struct suspect *suspect = far_node ? find_suspect(ctx->suspects, &errand) : NULL;
+
+	if (!far_node)
+		return;
+	errand.far_node = *far_node;
+	if (attempt->is_answered && suspect)
+		remove_suspect(ctx, suspect);
+	if (attempt->is_answered || (!suspect && !(suspect = add_suspect(ctx, &errand))))
+		return;
+	if (!suspect->follows_answer)
+		suspect->errand = errand;
+	suspect->last_failed = ctx->out->now;
+}
+
+/* ---- what the status says */
+
+static const char *name_of(struct diag_ctx *ctx, const struct ip *ip)
+{
+	const char *pod = owner_of(ctx, ip) ? slices_name_of(ctx->policy, ip_to4(ip)) : NULL;
+
+	if (pod && begins_with(pod, DEFAULT_NAMESPACE "/"))
+		return pod + strlen(DEFAULT_NAMESPACE "/");
+	return pod ?: out_text(ctx->out, "%s", text_ip(TEXT_BUF(IP), ip->b, ip->len));
+}
+
+static const char *errand_text(struct diag_ctx *ctx, const struct errand *errand)
+{
+	const struct flow *flow = &errand->flow;
+	const char *from = name_of(ctx, &flow->from), *to = name_of(ctx, &flow->to);
+
+	if (errand->promise == PROMISE_NAMES)
+		return out_text(ctx->out, "a DNS query of %s", from);
+	if (errand->promise == PROMISE_OUTSIDE_NAMES)
+		return out_text(ctx->out, "a query to the DNS server %s", to);
+	if (errand->promise == PROMISE_PORT)
+		return out_text(ctx->out, "a connection from port %u to %s", errand->public_port,
+				to);
+	return out_text(ctx->out, "a connection from %s to port %u of %s", from, flow->port, to);
+}
+
+static void describe_fault(struct diag_ctx *ctx, const struct suspect *suspect,
+			   struct broken_promise *ret)
+{
+	ret->code = promises[suspect->errand.promise].code;
+	ret->node = suspect->last.node;
+	snprintf(ret->why, sizeof(ret->why), "%s%s %s",
+		 suspect->last.is_of_answer ? "the answer to " : "",
+		 errand_text(ctx, &suspect->errand), suspect->last.why);
+	snprintf(ret->command, sizeof(ret->command), "%s", suspect->advice);
+}
+
+/* Containers wait for each other, and the internet has many dead servers. Neither is news. */
+static bool describe_remark(struct diag_ctx *ctx, const struct suspect *suspect,
+			    struct broken_promise *ret)
+{
+	const struct errand *errand = &suspect->errand;
+	bool is_closed = suspect->last.kind == BLAME_CLOSED_PORT;
+
+	if (!suspect->is_confirmed || (!is_closed && suspect->last.kind != BLAME_SILENCE) ||
+	    (errand->promise != PROMISE_ROUTE && !errand->is_single_port))
+		return false;
+	ret->code = errand->public_port ? FAULT_NO_LISTENER : FAULT_SILENT_HOST;
+	ret->node = errand->far_node;
+	snprintf(ret->why, sizeof(ret->why), "nothing %s on port %u %s %s",
+		 is_closed ? "listens" : "answers", errand->flow.port,
+		 errand->public_port ? "in" : "of", name_of(ctx, &errand->flow.to));
+	return true;
+}
+
+static void tell_status(struct diag_ctx *ctx)
+{
+	struct broken_promise fault = { 0 }, remark = { 0 };
+
+	for (size_t i = 0; i < ctx->suspects->n; i++) {
+		const struct suspect *suspect = &ctx->suspects->items[i];
+
+		if (is_broken(suspect))
+			describe_fault(ctx, suspect, &fault);
+		else if (remark.code != FAULT_NO_LISTENER)
+			(void)describe_remark(ctx, suspect, &remark);
+	}
+	report_promises_set(ctx->status, &fault, &remark);
+}
+
+static void drop_stale_suspects(struct diag_ctx *ctx)
+{
+	for (size_t i = ctx->suspects->n; i-- > 0;) {
+		struct suspect *suspect = &ctx->suspects->items[i];
+
+		if (instant_diff_ms(ctx->out->now, suspect->last_failed) >= FORGET_MS ||
+		    is_explained(ctx, &suspect->errand))
+			remove_suspect(ctx, suspect);
+	}
+}
+
+/* Successes come last, because one of them vouches for the failures beside it. */
+void promises_sampled(struct diag_ctx *ctx, size_t n, const struct attempt *attempts)
+{
+	for (int is_answered = 0; is_answered <= 1; is_answered++)
+		for (size_t i = 0; i < n; i++)
+			if (attempts[i].is_answered == is_answered &&
+			    (!is_answered || ctx->suspects->n > 0))
+				note_attempt(ctx, &attempts[i]);
+	drop_stale_suspects(ctx);
+	tell_status(ctx);
+}
+
+/* ---- tracing */
+
+/* The answer of weft-dns has its own address and port until the end of its way. */
+static struct flow flow_to_trace(const struct diag_ctx *ctx, const struct suspect *suspect)
+{
+	struct flow flow = suspect->errand.flow;
+
+	if (suspect->follows_answer && suspect->errand.promise == PROMISE_NAMES) {
+		flow.to = ip_from4(blocks_overlay_ip(&ctx->ipam->blocks));
+		flow.port = WEFT_DNS_PORT;
+	}
+	return flow_turned_if(suspect->follows_answer, flow);
+}
+
+static struct journey journey_of(const struct diag_ctx *ctx, const struct suspect *suspect)
+{
+	enum promise promise = suspect->errand.promise;
+	bool from_pod = promise != PROMISE_PORT && promise != PROMISE_OUTSIDE_NAMES;
+	bool to_pod = promise == PROMISE_PODS || promise == PROMISE_PORT;
+
+	if (suspect->follows_answer)
+		return (struct journey){ suspect->errand.flow.from, .starts_at_pod = to_pod,
+					 .ends_at_pod = from_pod,
+					 .may_end_at_host = promise == PROMISE_OUTSIDE_NAMES,
+					 .may_be_anothers = !to_pod };
+	if (promise == PROMISE_NAMES)
+		return (struct journey){ ip_from4(blocks_overlay_ip(&ctx->ipam->blocks)),
+					 .may_end_at_host = true };
+	return (struct journey){ suspect->errand.flow.to, .ends_at_pod = to_pod,
+				 .may_end_at_host = promise == PROMISE_OUTSIDE_NAMES,
+				 .may_be_anothers = promise == PROMISE_PORT };
+}
+
+static int64_t pause_after(struct diag_ctx *ctx, const struct suspect *suspect)
+{
+	/* Two nodes that trace at once refuse each other, and must not do so again. */
+	if (suspect->n_in_vain > 0)
+		return (RETRY_MS << (suspect->n_in_vain - 1) / 2) +
+		       (int64_t)prng_below(&ctx->node->prng, 2 * RETRY_MS);
+	if (suspect->follows_answer || !suspect->is_confirmed)
+		return 0;
+	return is_broken(suspect) ? REVIEW_MS : TRACE_PAUSE_MS;
+}
+
+static void keep_advice(struct diag_ctx *ctx, const struct trace_facts *facts,
+			struct suspect *suspect)
+{
+	const Weft__Local__Trace *report = trace_hops_report(ctx, facts);
+	bool is_about_node =
+		strcmp(report->next_node, node_name_of(ctx->node, &suspect->last.node)) == 0;
+
+	snprintf(suspect->advice, sizeof(suspect->advice), "%s",
+		 is_about_node && strlen(report->next) < sizeof(suspect->advice) ? report->next
+										 : "");
+}
+
+void promises_traced(struct diag_ctx *ctx, const struct trace_facts *facts)
+{
+	struct suspect *suspect = find_suspect(ctx->suspects, &ctx->suspects->traced);
+	struct journey journey;
+	struct blame blame;
+
+	if (!suspect || suspect->follows_answer != facts->answer)
+		return;
+	journey = journey_of(ctx, suspect);
+	blame = blame_of(ctx, facts, &journey);
+	if (blame.kind != BLAME_UNKNOWN)
+		suspect->n_in_vain = 0;
+	else if (suspect->n_in_vain <= 2 * RETRY_DOUBLINGS)
+		suspect->n_in_vain++;
+	if (blame.kind == BLAME_ARRIVES && !facts->answer) {
+		suspect->follows_answer = true;
+	} else if (blame.kind != BLAME_UNKNOWN) {
+		suspect->follows_answer = false;
+		suspect->is_confirmed = blame.kind == suspect->last.kind &&
+					uid_eq(&blame.node, &suspect->last.node);
+		suspect->last = blame;
+		suspect->last.is_of_answer = facts->answer;
+		keep_advice(ctx, facts, suspect);
+		tell_status(ctx);
+	}
+	suspect->due = instant_add_ms(ctx->out->now, pause_after(ctx, suspect));
+}
+
+/* A fault comes first, and then what is nearest to becoming one. */
+static int rank_of(const struct suspect *suspect)
+{
+	return 4 * is_broken(suspect) + 2 * (suspect->last.kind == BLAME_NODE) +
+	       suspect->follows_answer;
+}
+
+static bool is_due(const struct diag_ctx *ctx, const struct suspect *suspect)
+{
+	bool goes_on = rank_of(suspect) > 0 && !suspect->is_confirmed && !suspect->n_in_vain;
+
+	return instant_reached(ctx->out->now, suspect->due) &&
+	       instant_diff_ms(suspect->last_failed, suspect->first_failed) >= FAILS_FOR_MS &&
+	       (goes_on || instant_after(suspect->last_failed, suspect->traced_at));
+}
+
+static struct suspect *choose_suspect(struct diag_ctx *ctx)
+{
+	struct suspect *best = NULL;
+
+	for (size_t i = 0; i < ctx->suspects->n; i++) {
+		struct suspect *suspect = &ctx->suspects->items[i];
+
+		if (is_broken(suspect))
+			return is_due(ctx, suspect) ? suspect : NULL;
+		if (is_due(ctx, suspect) && (!best || rank_of(suspect) > rank_of(best)))
+			best = suspect;
+	}
+	return best;
+}
+
+/* Needs no deadline of its own: the samples that make a suspect due come every two seconds. */
+void promises_run(struct diag_ctx *ctx)
+{
+	struct suspects *all = ctx->suspects;
+	const struct uid *near = &ctx->settings->uid;
+	size_t n_before = all->n;
+	struct suspect *suspect;
+
+	drop_stale_suspects(ctx);
+	if (all->n < n_before)
+		tell_status(ctx);
+	suspect = trace_is_idle(ctx) ? choose_suspect(ctx) : NULL;
+	if (!suspect ||
+	    !ratelimit_admit(&all->traces, rate_every_ms(CAPTURE_INTERVAL_MS, TRACE_BURST),
+			     ctx->out->now))
+		return;
+	all->traced = suspect->errand;
+	suspect->traced_at = ctx->out->now;
+	if (suspect->follows_answer)
+		trace_attempt(ctx, flow_to_trace(ctx, suspect), true, &all->traced.far_node, near);
+	else
+		trace_attempt(ctx, flow_to_trace(ctx, suspect), false, near, &all->traced.far_node);
+}
+
+struct suspects *promises_new(void)
+{
+	return xcalloc(1, sizeof(struct suspects));
+}

@@ -23,24 +23,37 @@ static bool has_labels(const struct held_identity *identity, const char *selecto
 		if (*value)
 			*value++ = '\0';
 		found = identity_label(identity, term);
-		if (RULE(target_has_labels, !found || strcmp(found, value) != 0))
+		if (!found || strcmp(found, value) != 0)
 			return false;
 	}
 	return true;
 }
 
-/* A container is a target only at the interface from which it sends. */
-static bool is_target(const struct access_entry *entry, const struct named_pod *pod)
+static bool has_name(const struct held_identity *identity, const struct access_entry *entry)
 {
 	char label[sizeof(LABEL_NAME) + NAME_LEN_MAX] = LABEL_NAME;
 
-	if (RULE(target_sends_here, pod->address != pod->ip) ||
-	    RULE(target_in_scope, !scope_has_container(entry->scopes, pod->identity)))
-		return false;
-	if (strchr(entry->ports.target, '='))
-		return has_labels(pod->identity, entry->ports.target);
 	memcpy(label + strlen(LABEL_NAME), entry->ports.target, sizeof(entry->ports.target));
-	return identity_label(pod->identity, label) || strcmp(pod->name, entry->ports.target) == 0;
+	return identity_label(identity, label);
+}
+
+/* `bloom` is from bloom_of(), or 0. It rules out most pods without comparing their labels. */
+static bool is_named(const struct access_entry *entry, const struct named_pod *pod, uint64_t bloom)
+{
+	const char *target = entry->ports.target;
+	bool may_have_label = (bloom & ~pod->identity->bloom) == 0;
+
+	if (strchr(target, '='))
+		return may_have_label && has_labels(pod->identity, target);
+	return strcmp(pod->name, target) == 0 || (may_have_label && has_name(pod->identity, entry));
+}
+
+/* A container is a target only at the interface from which it sends. */
+static bool is_target(const struct access_entry *entry, const struct named_pod *pod, uint64_t bloom)
+{
+	return GUARD(target_has_labels, is_named(entry, pod, bloom)) &&
+	       GUARD(target_sends_here, pod->address == pod->ip) &&
+	       GUARD(target_in_scope, scope_has_container(entry->scopes, pod->identity));
 }
 
 /* The Bloom bits of a label that each target has, unless the pod itself is called so. */
@@ -75,10 +88,8 @@ void ports_find_targets(const struct access_ctx *ctx, struct found_pods *ret)
 		for (size_t i = 0; i < n; i++) {
 			const struct access_entry *entry = &config->access[places[i]];
 			struct found_pods *found = &ret[places[i]];
-			bool may_be = (blooms[i] & ~pod.identity->bloom) == 0 ||
-				      strcmp(pod.name, entry->ports.target) == 0;
 
-			if (GUARD(target_has_labels, may_be) && is_target(entry, &pod))
+			if (is_target(entry, &pod, blooms[i]))
 				*VEC_PUSH(found->items, found->n, found->cap) = pod;
 		}
 }
@@ -106,7 +117,7 @@ uint16_t ports_of_flow(const struct access_ctx *ctx, const struct flow *flow)
 		return 0;
 	FOR_EACH_ENTRY (entry, &ctx->view->config)
 		if (entry->kind == ACCESS_PORTS && find_public_port(entry, flow) &&
-		    is_target(entry, &pod))
+		    is_target(entry, &pod, 0))
 			return find_public_port(entry, flow);
 	return 0;
 }

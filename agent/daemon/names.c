@@ -22,8 +22,8 @@
 /*
  * A change is written at once, unless the last write was less than PAUSE_MS ago. In a large cluster
  * a write takes many milliseconds, so other nodes' changes get only one part in SHARE of our time.
- * A few writes are on credit, because a single container's start brings several changes. A name is
- * never more than LATEST_MS late, whatever that costs.
+ * A few writes are on credit, because a single container's start brings several changes. This
+ * pacing never delays a name by more than LATEST_MS, whatever that costs.
  */
 enum { PAUSE_MS = 100, RETRY_MS = 1000, SHARE = 100, CREDIT_WRITES = 4, LATEST_MS = 1500 };
 /* Beyond this many, names that hide the internet's cause no events. `weftctl names` shows all. */

@@ -176,7 +176,7 @@ static void tell_poor_line(struct world *world)
 	static const struct {
 		uint16_t loss_per_mille;
 		uint64_t idle, in_use;
-	} limits[] = { { 0, 200, 3000 }, { 10, 200, 6200 }, { 40, 350, 12000 } };
+	} limits[] = { { 0, 200, 3000 }, { 10, 200, 5100 }, { 40, 350, 12000 } };
 
 	BEGIN(world, { .line = { 65, 20 } }, { .line = { 1 } });
 	for (size_t i = 0; i < ARRAY_SIZE(limits); i++) {

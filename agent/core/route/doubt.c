@@ -62,9 +62,19 @@ bool doubt_is_pursued(const struct route_ctx *ctx, const struct peer *peer)
 	return true;
 }
 
+/* This has a budget of its own, so that the peer's doubts cannot use up ours. */
+bool doubt_share(struct route_ctx *ctx, struct peer *peer)
+{
+	enum { SHARE_COST_MS = 6 * ROUND_COST_MS, SHARES_MAX = 20 };
+
+	return ratelimit_admit(&peer->prober.shared_doubts,
+			       rate_every_ms(SHARE_COST_MS, SHARES_MAX), ctx->out->now);
+}
+
 void doubt_refund(struct route_ctx *ctx, struct peer *peer)
 {
 	peer->prober.doubts_paid_at = ctx->out->now;
+	peer->prober.shared_doubts = (struct ratelimit){ 0 };
 }
 
 void doubt_pay_round(struct route_ctx *ctx, struct peer *peer)

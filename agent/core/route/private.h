@@ -241,6 +241,8 @@ uint8_t punch_opening_ttl(const struct route_ctx *ctx, const struct peer *peer,
 /* ---- doubt.c */
 
 bool doubt_is_pursued(const struct route_ctx *ctx, const struct peer *peer);
+/* Whether to hurry for a moment because the peer has a doubt. */
+bool doubt_share(struct route_ctx *ctx, struct peer *peer);
 void doubt_refund(struct route_ctx *ctx, struct peer *peer);
 void doubt_pay_round(struct route_ctx *ctx, struct peer *peer);
 

@@ -465,7 +465,8 @@ static void follow_probe(struct route_ctx *ctx, struct peer *peer, const struct 
 		peers_wake(ctx, &peer->uid);
 	if (probe->punches)
 		punch_join(ctx, peer);
-	if (probe->in_doubt)
+	if (probe->in_doubt && route_is_past(ctx, peer->prober.hurries_until) &&
+	    doubt_share(ctx, peer))
 		probe_hurry(ctx, peer, 3 * HURRIED_MS);
 	if (peer_follows_us(ctx, peer))
 		return;

@@ -40,6 +40,7 @@
  * distinguishes a stopped agent from a broken link, and path_faults.c announces faults to the other
  * nodes.
  */
+#include "base/ratelimit.h"
 #include "core/api/action.h"
 #include "core/api/event.h"
 #include "core/api/sign.h"
@@ -413,8 +414,9 @@ struct prober {
 	 * and the rounds slow down once it is about 90 s ahead. */
 	struct instant paid_at;
 	struct instant doubts_paid_at; /* the same for the budget of doubt.c */
-	uint8_t peer_loss_percent;     /* the loss that the peer reported in its last probe */
-	bool is_silent; /* the route's probes have gone unanswered for several seconds */
+	struct ratelimit shared_doubts;
+	uint8_t peer_loss_percent; /* the loss that the peer reported in its last probe */
+	bool is_silent;            /* the route's probes have gone unanswered for several seconds */
 };
 
 struct tcp_prober {

@@ -366,8 +366,8 @@ struct want_capture {
 	/* `send` asks for test packets to be generated. `answer` means that the replies are traced
 	 * instead of the requests. */
 	bool send, answer;
-	/* Of TCP, follow only a SYN or what answers it: an old connection may work while new ones
-	 * fail. */
+	/* Follow only a sound attempt, or what answers it. An old connection may work while new
+	 * ones fail. */
 	bool only_openings;
 	bool is_masqueraded; /* the answer arrives at an address of this node */
 	/* The flow cannot be identified inside encrypted packets, so any WireGuard packet to or

@@ -28,10 +28,25 @@ static bool conclude(struct inquiry *q, enum blame_kind kind, const char *why)
 }
 
 /* The chains of kube-proxy, and of the policy controllers that run beside a pod network. */
-static bool is_deliberate(const struct packet_trace *seen)
+static bool is_policy(const struct packet_trace *seen)
 {
 	return seen->by_policy || begins_with(seen->chain, "KUBE-") ||
 	       begins_with(seen->chain, "cali-") || begins_with(seen->table, "kube-");
+}
+
+/* These chains of ours refuse a sender of too many queries or connections. */
+static bool is_flood(const struct packet_trace *seen)
+{
+	return strcmp(seen->table, "weft") == 0 &&
+	       (strcmp(seen->chain, "input") == 0 || strcmp(seen->chain, "front_choose") == 0 ||
+		strcmp(seen->chain, "front_admit") == 0);
+}
+
+/* A blocklist tests the source: in a way that we can print or not, or before a jump. */
+static bool may_be_ban(const struct packet_trace *seen)
+{
+	return seen->handle && (strstr(seen->rule, "saddr") || seen->rule_is_partial ||
+				strcmp(seen->chain, seen->base_chain) != 0);
 }
 
 /* Any local user may read the status, so the rule's text stays out of it. */
@@ -42,7 +57,8 @@ static bool blame_drop(struct inquiry *q, const struct packet_trace *seen)
 						   (unsigned long long)seen->handle)
 					: "the policy of";
 
-	if (is_deliberate(seen))
+	if (is_policy(seen) || is_flood(seen) ||
+	    (q->journey->is_of_stranger && strcmp(seen->table, "weft") != 0 && may_be_ban(seen)))
 		return conclude(q, BLAME_NOBODY, "");
 	return conclude(q, BLAME_NODE,
 			out_text(out, "is dropped by %s chain %s %s %s", rule, seen->family,
@@ -114,6 +130,10 @@ static bool blame_straying(struct inquiry *q, const struct packet_trace *seen, b
 		return conclude(q, BLAME_NODE, REDIRECTED);
 	if (keeps_source && !ip_eq(&seen->last.from, &seen->first.from))
 		return conclude(q, BLAME_NODE, "gets another source from a NAT rule");
+	if (is_last && journey->is_masqueraded && is_on_course &&
+	    ip_eq(&seen->last.from, &seen->first.from))
+		return conclude(q, BLAME_NODE,
+				"leaves without being masqueraded: look for a foreign mark");
 	if (!is_local && !is_on_course)
 		return conclude(q, BLAME_NODE,
 				out_text(out, "is routed to the wrong interface, %s", seen->out));

@@ -87,7 +87,8 @@ static bool is_here(struct diag_ctx *ctx, const struct ip *ip)
 	return strcmp(flow_end_at(ctx->policy, ip).node, ctx->settings->name) == 0;
 }
 
-void capture_begin(struct diag_ctx *ctx, const struct uid *asker, const struct capture_message *ask)
+void capture_begin(struct diag_ctx *ctx, const struct uid *asker, const struct capture_message *ask,
+		   uint16_t public_port)
 {
 	struct capture *capture = ctx->capture;
 	struct flow asked = flow_turned_if(ask->answer, ask->flow);
@@ -112,14 +113,15 @@ void capture_begin(struct diag_ctx *ctx, const struct uid *asker, const struct c
 		.tunnel_port = ctx->settings->vxlan_port,
 		.send = ask->send && is_here(ctx, ask->answer ? &ask->flow.to : &ask->flow.from),
 		.answer = ask->answer,
-		.only_openings = ask->yields,
+		.only_openings = ask->yields && (ask->flow.protocol == PROTOCOL_TCP ||
+						 ask->flow.port != ctx->settings->probe_port),
 		.is_masqueraded =
 			ask->yields && ask->answer && routes_of_flow(ctx->access, &asked) &&
 			strcmp(capture_receiving_node(ctx, &asked), ctx->settings->name) == 0,
 	};
 	if (!is_here(ctx, &ask->flow.from) &&
 	    strcmp(capture_sending_node(ctx, &ask->flow), ctx->settings->name) == 0)
-		want.public_port = ports_of_flow(ctx->access, &ask->flow);
+		want.public_port = public_port ?: ports_of_flow(ctx->access, &ask->flow);
 	want_wireguard(ctx, &want);
 	out_add(ctx->out, ACTION_CAPTURE)->capture = want;
 }
@@ -169,7 +171,7 @@ void capture_asked(struct diag_ctx *ctx, struct conn *conn, const struct capture
 		"%s traces %s to %s -> watching these packets", conn->name,
 		text_ip(TEXT_BUF(IP), flow->from.b, flow->from.len),
 		text_ip(TEXT_BUF(IP), flow->to.b, flow->to.len));
-	capture_begin(ctx, &conn->uid, ask);
+	capture_begin(ctx, &conn->uid, ask, 0);
 }
 
 void capture_stop(struct diag_ctx *ctx, const struct uid *asker, uint32_t number)

@@ -41,8 +41,9 @@ bool capture_is_for_peer(const struct diag_ctx *ctx);
 const char *capture_receiving_node(struct diag_ctx *ctx, const struct flow *flow);
 /* Likewise for the source. A visitor of a published port begins at the front node. */
 const char *capture_sending_node(struct diag_ctx *ctx, const struct flow *flow);
-void capture_begin(struct diag_ctx *ctx, const struct uid *asker,
-		   const struct capture_message *ask);
+/* `public_port` is the one that a visitor has dialled, or 0 for the first that leads there. */
+void capture_begin(struct diag_ctx *ctx, const struct uid *asker, const struct capture_message *ask,
+		   uint16_t public_port);
 void capture_asked(struct diag_ctx *ctx, struct conn *conn, const struct capture_message *ask);
 void capture_stop(struct diag_ctx *ctx, const struct uid *asker, uint32_t number);
 /* Handles a capture report from the kernel. Returns the report if this node requested the capture.
@@ -309,8 +310,9 @@ struct trace_side {
 
 struct trace_facts {
 	struct flow flow;
-	bool sent;   /* an agent generates the packets, rather than only watching */
-	bool answer; /* `flow` is reversed, to trace the reply packets */
+	bool sent;            /* an agent generates the packets, rather than only watching */
+	bool answer;          /* `flow` is reversed, to trace the reply packets */
+	uint16_t public_port; /* the one that a visitor has dialled, if that is known */
 	/* If the trace's test packets are sent from a node's address in place of one of its pods,
 	 * this is the address of that pod. Otherwise it is empty. */
 	struct ip pod;
@@ -330,7 +332,7 @@ Weft__Local__Trace *trace_hops_report(struct diag_ctx *ctx, const struct trace_f
 bool trace_is_idle(const struct diag_ctx *ctx);
 /* Watches real packets on these nodes, which may be the same. Calls promises_traced() at the end,
  * unless an operator's trace comes between. */
-void trace_attempt(struct diag_ctx *ctx, struct flow flow, bool answer, const struct uid *sender,
+void trace_attempt(struct diag_ctx *ctx, const struct trace_facts *facts, const struct uid *sender,
 		   const struct uid *receiver);
 
 /* ---- blame.c: what a trace says about an attempt that has failed */
@@ -339,6 +341,7 @@ void trace_attempt(struct diag_ctx *ctx, struct flow flow, bool answer, const st
 struct journey {
 	struct ip to; /* its destination after all translations */
 	bool starts_at_pod, ends_at_pod, may_end_at_host;
+	bool is_of_stranger, is_masqueraded;
 	bool may_be_anothers; /* the capture cannot tell it from packets for other pods */
 };
 

@@ -72,6 +72,7 @@ static bool find_target(struct diag_ctx *ctx, struct errand *errand)
 {
 	const struct want_front *front = &ctx->access->want.front;
 	struct flow *flow = &errand->flow;
+	struct ip dialled = flow->to;
 
 	for (size_t i = 0; i < front->n_open; i++) {
 		struct port_range ports = front->open[i].ports;
@@ -83,7 +84,8 @@ static bool find_target(struct diag_ctx *ctx, struct errand *errand)
 		errand->is_single_port = ports.first == ports.last;
 		flow->to = ip_from4(targets.items[0]);
 		flow->port = (uint16_t)(flow->port - ports.first + ports.to);
-		return ports_of_flow(ctx->access, flow) != 0;
+		/* The kernel discards a packet that claims to come from this node. */
+		return ports_of_flow(ctx->access, flow) != 0 && !ip_eq(&flow->from, &dialled);
 	}
 	return false;
 }
@@ -159,14 +161,17 @@ static bool is_broken(const struct suspect *suspect)
 	return suspect->is_confirmed && suspect->last.kind == BLAME_NODE;
 }
 
-/* One container that scans must not hide the others' troubles, so each has only a share. */
+/* A scanner must not hide the others' troubles, so each container has only a share, and so have
+ * all visitors together. */
 static struct suspect *add_suspect(struct diag_ctx *ctx, const struct errand *errand)
 {
 	struct suspects *all = ctx->suspects;
 	size_t n_alike = 0;
 
 	for (size_t i = 0; i < all->n; i++)
-		n_alike += ip_eq(&all->items[i].errand.flow.from, &errand->flow.from);
+		n_alike += errand->public_port
+				   ? all->items[i].errand.public_port != 0
+				   : ip_eq(&all->items[i].errand.flow.from, &errand->flow.from);
 	if (all->n == SUSPECTS_MAX || n_alike == SUSPECTS_MAX / 4)
 		return NULL;
 	all->items[all->n] = (struct suspect){ .first_failed = ctx->out->now };
@@ -317,8 +322,12 @@ static struct journey journey_of(const struct diag_ctx *ctx, const struct suspec
 	if (promise == PROMISE_NAMES)
 		return (struct journey){ ip_from4(blocks_overlay_ip(&ctx->ipam->blocks)),
 					 .may_end_at_host = true };
-	return (struct journey){ suspect->errand.flow.to, .ends_at_pod = to_pod,
+	return (struct journey){ suspect->errand.flow.to,
+				 .ends_at_pod = to_pod,
 				 .may_end_at_host = promise == PROMISE_OUTSIDE_NAMES,
+				 .is_masqueraded = from_pod && !to_pod &&
+						   ctx->settings->unmasqueraded.n == 0,
+				 .is_of_stranger = promise == PROMISE_PORT,
 				 .may_be_anothers = promise == PROMISE_PORT };
 }
 
@@ -408,7 +417,7 @@ static struct suspect *choose_suspect(struct diag_ctx *ctx)
 void promises_run(struct diag_ctx *ctx)
 {
 	struct suspects *all = ctx->suspects;
-	const struct uid *near = &ctx->settings->uid;
+	const struct uid *near = &ctx->settings->uid, *far = &all->traced.far_node;
 	size_t n_before = all->n;
 	struct suspect *suspect;
 
@@ -422,10 +431,11 @@ void promises_run(struct diag_ctx *ctx)
 		return;
 	all->traced = suspect->errand;
 	suspect->traced_at = ctx->out->now;
-	if (suspect->follows_answer)
-		trace_attempt(ctx, flow_to_trace(ctx, suspect), true, &all->traced.far_node, near);
-	else
-		trace_attempt(ctx, flow_to_trace(ctx, suspect), false, near, &all->traced.far_node);
+	trace_attempt(ctx,
+		      &(struct trace_facts){ flow_to_trace(ctx, suspect),
+					     .answer = suspect->follows_answer,
+					     .public_port = all->traced.public_port },
+		      suspect->follows_answer ? far : near, suspect->follows_answer ? near : far);
 }
 
 struct suspects *promises_new(void)

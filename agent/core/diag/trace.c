@@ -74,7 +74,7 @@ static void notify_side(struct diag_ctx *ctx, struct trace_side *side, enum capt
 	if (uid_eq(&side->uid, &ctx->settings->uid)) {
 		side->asked = true;
 		if (step == CAPTURE_ASK)
-			capture_begin(ctx, &side->uid, &message);
+			capture_begin(ctx, &side->uid, &message, trace->facts.public_port);
 		else
 			capture_stop(ctx, &side->uid, trace->number);
 	} else if (conn) {
@@ -259,10 +259,10 @@ bool trace_is_idle(const struct diag_ctx *ctx)
 	return !ctx->trace && !ctx->capture->wanted;
 }
 
-void trace_attempt(struct diag_ctx *ctx, struct flow flow, bool answer, const struct uid *sender,
+void trace_attempt(struct diag_ctx *ctx, const struct trace_facts *facts, const struct uid *sender,
 		   const struct uid *receiver)
 {
-	struct trace trace = { .purpose = FOR_PROMISE, .facts = { flow, .answer = answer } };
+	struct trace trace = { .purpose = FOR_PROMISE, .facts = *facts };
 
 	assert(trace_is_idle(ctx));
 	(void)begin_between(ctx, &trace, node_name_of(ctx->node, sender),

@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Suggests a firewall command when another program's chain has dropped a packet (for trace_hops.c).
- * There are hints only for traffic that Weft needs or carries: the tunnel, probes, forwarding for
- * pods, and one port of a host. The reporting node is not trusted, so addresses come from our own
- * tables, and its table and chain names are used only if they contain no special characters.
+ * There are hints only for traffic that Weft needs or carries: the tunnel, probes, forwarding and
+ * names for pods, and one port of a host. The reporting node is not trusted, so addresses come from
+ * our own tables, and its table and chain names are used only if they have no special characters.
  */
 #include "core/diag/private.h"
 
 #include "base/array.h"
+#include "base/text.h"
+#include "weft/containers.h"
 #include "weft/net.h"
 
 /* Identifies the chain that dropped the packet, and the tool that manages it. kube-proxy's chains
@@ -87,6 +89,7 @@ bool trace_hint_packet(struct diag_ctx *ctx, const struct packet_trace *seen,
 					   .udp = flow->protocol == PROTOCOL_UDP,
 					   .number = flow->port };
 	bool is_probe = port.udp && flow->port == ctx->settings->probe_port;
+	bool is_query = port.udp && flow->port == WEFT_DNS_PORT && begins_with(seen->in, "wf");
 	bool is_for_service = trace_hint_device(seen->in) && flow->port != 0 &&
 			      (port.udp || flow->protocol == PROTOCOL_TCP);
 
@@ -110,6 +113,6 @@ bool trace_hint_packet(struct diag_ctx *ctx, const struct packet_trace *seen,
 		return firewall_hint_open_device(ret->command, &chain, &port.peers,
 						 trace_hint_device(seen->in));
 	}
-	return (is_probe || is_for_service) && ip_prefix_has(range, &flow->to) &&
+	return (is_probe || is_query || is_for_service) && ip_prefix_has(range, &flow->to) &&
 	       firewall_hint_open_port(ret->command, &chain, &port);
 }

@@ -884,6 +884,8 @@ Weft__Local__Trace *trace_hops_report(struct diag_ctx *ctx, const struct trace_f
 	conclude(&t, HOP_UNKNOWN, "the outcome is unknown", "");
 	if (t.mtu && !facts->answer && report->verdict != HOP_DROPPED)
 		report_size(&t);
+	report->is_reset = facts->answer && (facts->sides[SENDER].news.packet.is_reset ||
+					     facts->sides[RECEIVER].news.packet.is_reset);
 	report_waiting(&t);
 	report_closed_host(&t);
 	report_confinement(&t);

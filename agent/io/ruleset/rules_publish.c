@@ -23,6 +23,13 @@ void rules_each_open_range(const struct ruleset_settings *settings, struct insta
 		add_range(list, settings->access->front.open[i].ports);
 }
 
+static void each_tcp_range(const struct ruleset_settings *settings, struct instances *list)
+{
+	for (size_t i = 0; i < settings->access->front.n_open; i++)
+		if (settings->access->front.open[i].ports.protocol == PROTOCOL_TCP)
+			add_range(list, settings->access->front.open[i].ports);
+}
+
 /* Each target gets its share of what those before it have left. */
 static void add_targets(const struct ruleset_settings *settings, const struct want_open_ports *open,
 			struct port_range ports, struct instances *list)
@@ -85,7 +92,7 @@ static const struct row rows[] = {
 	{ "publish_sample", "a new connection", ALWAYS,
 	  { { TCP_OPENS }, { GOTO, .name = "publish_sample_ports" } } },
 	{ "publish_sample_ports", "the agent checks that visitors are answered", ALWAYS,
-	  { { ITS_PORTS }, { TO_THIS_HOST }, { SAMPLE, NFT_VISITS } }, rules_each_open_range },
+	  { { ITS_PORTS }, { TO_THIS_HOST }, { SAMPLE, NFT_VISITS } }, each_tcp_range },
 
 	{ "publish_prerouting", "from other machines, and from pods", ALWAYS,
 	  { { GOTO, .name = "publish_addresses" } } },

@@ -12,6 +12,7 @@
 #include "io/trace/trace.h"
 
 #include <linux/netfilter.h>
+#include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nf_conntrack_tuple_common.h>
 #include <net/if.h>
 #include <netinet/tcp.h>
@@ -37,10 +38,12 @@
 #define NFT_CAPTURE_TABLE "weft_trace"
 
 /* The purpose of a chain in our table. PACKET and TUNNEL chains mark packets. POSTROUTING and INPUT
- * chains run last in their hooks, so a packet that reaches them has not been dropped. */
+ * chains run last in their hooks, so a packet that reaches them has not been dropped. SPOILT
+ * finds packets that would not get through a healthy host either. */
 enum nft_capture_role {
 	NFT_CAPTURE_PACKET,
 	NFT_CAPTURE_TUNNEL,
+	NFT_CAPTURE_SPOILT,
 	NFT_CAPTURE_POSTROUTING,
 	NFT_CAPTURE_INPUT,
 	NFT_CAPTURE_NONE,
@@ -51,7 +54,8 @@ enum nft_capture_role {
 enum {
 	GATE_MS = 20000, /* marking stops after this time, which is longer than any capture */
 	MARKS_PER_SECOND = 5,
-	FIRST = -1000000,  /* a chain priority that runs before any firewall's */
+	FIRST = -1000000, /* a chain priority that runs before any firewall's */
+	BEHIND_CONNTRACK = -199,
 	BEHIND_DNAT = -99, /* runs just after DNAT has translated a Service's address to a pod's */
 	LAST = INT32_MAX - 1, /* runs after everything except conntrack's confirmation */
 	TYPE_NFPROTO = 2,
@@ -69,6 +73,7 @@ static const struct chain {
 	{ "mark_after_dnat_out", NFT_CAPTURE_PACKET, NF_INET_LOCAL_OUT, BEHIND_DNAT },
 	{ "mark_tunnel_in", NFT_CAPTURE_TUNNEL, NF_INET_PRE_ROUTING, FIRST },
 	{ "mark_tunnel_out", NFT_CAPTURE_TUNNEL, NF_INET_LOCAL_OUT, FIRST },
+	{ "spoilt_packets", NFT_CAPTURE_SPOILT, NF_INET_PRE_ROUTING, BEHIND_CONNTRACK },
 	{ "end_of_postrouting", NFT_CAPTURE_POSTROUTING, NF_INET_POST_ROUTING, LAST },
 	{ "end_of_input", NFT_CAPTURE_INPUT, NF_INET_LOCAL_IN, LAST },
 };
@@ -186,6 +191,36 @@ static void put_gate(struct netlink_batch *batch)
 	mnl_attr_nest_end(message, list);
 }
 
+/* A stranger or a pod chooses these fields, and must not get a node blamed with them. An answer may
+ * be invalid because a rule has hidden its request from conntrack. */
+static void put_spoilt_rules(struct netlink_batch *batch, const struct chain *chain, bool answer)
+{
+	static const struct {
+		uint32_t offset, op;
+		uint8_t value;
+	} tests[] = {
+		{ 0, NFT_CMP_NEQ, 0x45 }, /* IP options */
+		{ 2, NFT_CMP_GT, 4 },     /* 1,280 bytes or more, which may not fit the tunnel */
+		{ 8, NFT_CMP_LT, 3 },     /* a TTL that ends on the way */
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(tests) + !answer; i++) {
+		struct nftnl_rule *rule =
+			nft_new_rule(NFPROTO_INET, NFT_CAPTURE_TABLE, chain->name);
+
+		if (i < ARRAY_SIZE(tests)) {
+			nft_load_payload(rule, NFT_PAYLOAD_NETWORK_HEADER, tests[i].offset, 1,
+					 NFT_REG_1);
+			nft_compare(rule, tests[i].op, &tests[i].value, 1);
+		} else {
+			nft_match_ct_bits(rule, NFT_CT_STATE, NF_CT_STATE_INVALID_BIT, true);
+		}
+		nft_verdict(rule, NF_ACCEPT, NULL);
+		nft_put_rule(batch, rule, "a rule with ct");
+		nftnl_rule_free(rule);
+	}
+}
+
 static void put_chain(struct netlink_batch *batch, const struct chain *chain,
 		      const struct want_capture *want)
 {
@@ -195,7 +230,11 @@ static void put_chain(struct netlink_batch *batch, const struct chain *chain,
 					   .priority = chain->priority };
 	struct nftnl_rule *rule;
 
+	if (chain->role == NFT_CAPTURE_SPOILT && !want->only_openings)
+		return;
 	ruleset_put_chain(batch, NFPROTO_INET, NFT_CAPTURE_TABLE, &base);
+	if (chain->role == NFT_CAPTURE_SPOILT)
+		return put_spoilt_rules(batch, chain, want->answer);
 	/* The postrouting and input chains normally get a rule that detects replies, which we
 	 * ignore because they do not show whether a new connection would pass. Omit the rule if we
 	 * were asked to trace replies. Also omit it when tracing Weft's path probes: both nodes
@@ -477,10 +516,14 @@ static void decode_report(struct nftrace *capture, const struct nlmsghdr *messag
 	read_header(&report, &followed->last);
 	note_chain(&report, followed);
 	note_firewall_mark(&report, followed);
-	if (is_drop(&report))
+	if (role == NFT_CAPTURE_SPOILT && is_rule(&report) && followed == &capture->packet) {
+		*followed = (struct nftrace_followed){ .id = id }; /* no later chain takes it up */
+		capture->lossy = true; /* so that its absence proves nothing */
+	} else if (is_drop(&report)) {
 		note_drop(capture, &report, followed);
-	else if (role == NFT_CAPTURE_POSTROUTING || role == NFT_CAPTURE_INPUT)
+	} else if (role == NFT_CAPTURE_POSTROUTING || role == NFT_CAPTURE_INPUT) {
 		note_last_chain(&report, role, followed);
+	}
 }
 
 bool nftrace_read(struct nftrace *capture)

@@ -10,7 +10,7 @@
 
 #include "io/os/sockaddr.h"
 
-static ssize_t send_from(int fd, const struct flow *flow, uint16_t len)
+static ssize_t send_from(int fd, const struct flow *flow, uint16_t len, bool is_abandoned)
 {
 	struct endpoint from = endpoint_at(flow->from, 0), to = endpoint_at(flow->to, flow->port);
 	/* An ICMP echo request header with its checksum. For TCP and UDP it is just payload. */
@@ -20,6 +20,12 @@ static ssize_t send_from(int fd, const struct flow *flow, uint16_t len)
 	if (flow->protocol == PROTOCOL_TCP && len > 0) {
 		(void)setsockopt(fd, IPPROTO_TCP, TCP_FASTOPEN_NO_COOKIE, &(int){ 1 }, sizeof(int));
 		(void)setsockopt(fd, IPPROTO_TCP, TCP_FASTOPEN_CONNECT, &(int){ 1 }, sizeof(int));
+	}
+	/* Without the handshake's last ACK, a server never hears of the connection. */
+	if (flow->protocol == PROTOCOL_TCP && is_abandoned) {
+		(void)setsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, &(int){ 0 }, sizeof(int));
+		(void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &(struct linger){ .l_onoff = 1 },
+				 sizeof(struct linger));
 	}
 	sockaddr_of_endpoint(&from, &address);
 	if (bind(fd, (struct sockaddr *)&address, sizeof(address)) < 0)
@@ -40,7 +46,7 @@ int send_probe(const struct flow *flow, uint16_t len, int *ret_fd)
 
 	if (fd < 0 && icmp)
 		fd = socket(family, SOCK_RAW | flags, protocol);
-	result = fd < 0 || send_from(fd, flow, len) < 0 ? -errno : 0;
+	result = fd < 0 || send_from(fd, flow, len, !ret_fd) < 0 ? -errno : 0;
 	if (ret_fd)
 		*ret_fd = fd;
 	else if (fd >= 0)

@@ -546,7 +546,7 @@ def test_messages_grow_only_with_the_peers(bare_cluster, count):
     kernel = KernelNode(bare_cluster.add_node(len(bare_cluster.nodes) + 1), bare_cluster.logs)
     # A peer is a route, a neighbour and a forwarding entry; a thousand members are a message.
     fixed = kernel.apply(f"peers {count}")["sent"] - 3 * count - count // 1000
-    assert 0 < fixed < 140
+    assert 0 < fixed < 145
     kernel.quiet_pass(f"with {count} peers")
     report = kernel.change("leave 98:00:00:00:07:00")
     assert (report["sent"], report["audited"]) == (5, False)

@@ -28,7 +28,7 @@ class Scene(contextlib.ExitStack):
             (self.home, "db", "shop"), (self.home, "web", "site"))}
         for command in (f"route add {access.LAN} via n2 --network shop",
                         "route add default via n1 --network site",
-                        "publish 80:8080 web --network site via n1"):
+                        "publish 81:8080,80:8080 web --network site via n1"):
             self.cloud.weftctl(*command.split())
         access.agree(self.home)
         self.witness = self.enter_context(Witness())

@@ -207,19 +207,28 @@ const char *access_allowed_ips(struct arena *arena, struct ip_prefix route)
 			    route.len);
 }
 
+static const char *way_text(struct arena *arena, const Weft__Local__Route *route)
+{
+	return *route->through ? arena_printf(arena, "through %s", route->through)
+			       : "without a gateway";
+}
+
 void access_print_status(struct arena *arena, const Weft__Local__Status *status)
 {
 	struct client_query_names clients = { 0 };
 	const char *routes = NULL, *scopes = NULL;
+	const Weft__Local__Route *exit = NULL;
 
 	for (size_t i = 0; i < status->n_clients; i++)
 		client_query_names_add(&clients, status->clients[i]->name);
 	for (size_t i = 0; i < status->n_routes; i++) {
 		const Weft__Local__Route *route = status->routes[i];
 
-		routes = print_list_add(arena, routes, "%s %s%s", route->prefix,
-					*route->through ? "through " : "without a gateway",
-					route->through);
+		if (strcmp(route->prefix, "default") == 0)
+			exit = route;
+		else
+			routes = print_list_add(arena, routes, "%s %s", route->prefix,
+						way_text(arena, route));
 	}
 	for (size_t i = 0; i < status->n_open_hosts; i++)
 		routes = print_list_add(arena, routes, "the host %s", status->open_hosts[i]->node);
@@ -239,6 +248,10 @@ void access_print_status(struct arena *arena, const Weft__Local__Status *status)
 				*one->route->through ? one->route->through : "no node",
 				*one->why ? "no target" : one->targets);
 	}
+	if (exit)
+		print_paragraph("exit", "%s for %s%s%s", way_text(arena, exit), exit->scopes,
+				*exit->empty_scopes ? "; nothing runs in " : "",
+				exit->empty_scopes);
 	if (routes)
 		print_paragraph("routes", "%s", routes);
 	if (scopes)

@@ -452,6 +452,12 @@ static const char *unit_of_pods(const Weft__Local__Status *status)
 	return !status->names ? "" : status->pods_up == 1 ? " container" : " containers";
 }
 
+static void print_own_name(const Weft__Local__Status *status)
+{
+	print_paragraph("this node", "%s%s%s", print_format_node(TEXT_BUF(NODE), status->name),
+			*status->underlay ? " at " : "", status->underlay);
+}
+
 /* Prints this node's address, its pods and the leader, for the status without -v. Keep this short:
  * the whole status, including the verdict, encryption and policies, should fit in 8 lines of 80
  * columns. */
@@ -459,8 +465,7 @@ static void print_brief(const Weft__Local__Status *status)
 {
 	const char *range = status->ipv6_only && *status->range6 ? "" : status->range;
 
-	print_paragraph("this node", "%s%s%s", print_format_node(TEXT_BUF(NODE), status->name),
-			*status->underlay ? " at " : "", status->underlay);
+	print_own_name(status);
 	if (*status->range)
 		print_paragraph(status->names ? "running" : "pods", "%u%s here, in %s%s%s",
 				status->pods_up, unit_of_pods(status), range,
@@ -643,9 +648,33 @@ static void print_counters(struct arena *arena, const Weft__Local__Status *statu
 		print_paragraph("counters", "%s", list);
 }
 
+/* The verdict then lists what the node takes with it, and the rest of the cluster is no news. */
+static bool lacks_node(const Weft__Local__Status *status)
+{
+	uint32_t code = status->verdict ? status->verdict->code : FAULT_NONE;
+
+	return code == FAULT_DOWN || code == FAULT_SILENT || code == FAULT_NO_PUBLIC_NODE ||
+	       code == FAULT_LEADER_MISSING;
+}
+
+static void print_warnings(const Weft__Local__Status *status)
+{
+	for (size_t i = 0; i < status->n_warnings; i++) {
+		print_colour(SHOW_WARN);
+		print_paragraph("WARNING", "%s", status->warnings[i]->text);
+		print_colour(SHOW_PLAIN);
+	}
+}
+
 static void print_status(struct arena *arena, const Weft__Local__Status *status, bool verbose)
 {
 	faults_print(status);
+	if (!verbose && lacks_node(status)) {
+		print_own_name(status);
+		print_targets(arena, status);
+		print_warnings(status);
+		return;
+	}
 	if (verbose) {
 		print_node(status);
 		print_cluster(status);
@@ -659,11 +688,7 @@ static void print_status(struct arena *arena, const Weft__Local__Status *status,
 	access_print_status(arena, status);
 	if (verbose || status->health != HEALTH_WELL)
 		print_obstacles(arena, status);
-	for (size_t i = 0; i < status->n_warnings; i++) {
-		print_colour(SHOW_WARN);
-		print_paragraph("WARNING", "%s", status->warnings[i]->text);
-		print_colour(SHOW_PLAIN);
-	}
+	print_warnings(status);
 }
 
 static void print_status_json(const struct call *call, const Weft__Local__Status *status)

@@ -195,10 +195,8 @@ enum fault_level {
 	  "{udp} between {peer} and {node}") \
 	X(FAULT_DOWN, "down", IS_ABSENCE, "{node} is down", \
 	  "its pods still work if only the agent has stopped", \
-	  "start the machine or its agent, or allow TCP {tcp} to it. If it is gone for good, " \
-	  "run 'weftctl forget {node}'", \
-	  "start the machine or Weft's pod there, or allow TCP {tcp} to it. If it is gone for " \
-	  "good, run 'kubectl delete node {node}'") \
+	  "start the machine or its agent, or allow TCP {tcp} to it", \
+	  "start the machine or Weft's pod there, or allow TCP {tcp} to it") \
 	X(FAULT_FLAPPING, "flapping", IS_NODE, \
 	  "the connection between {node} and {peer} keeps dropping", \
 	  "connections between their pods may hang", \
@@ -314,7 +312,7 @@ enum fault_level {
 	  "install the plugin, or remove it from the CNI configuration") \
 	X(FAULT_NO_GATEWAY, "no-gateway", IS_ABSENCE, "a route has no gateway", \
 	  "pods and clients cannot reach that prefix", \
-	  "start the gateway, or run 'weftctl route add' or 'weftctl route remove'") \
+	  "start the gateway, or give the route a standby with 'weftctl route add'") \
 	X(FAULT_GATEWAY_DOWN, "gateway-down", IS_WARNING, "the gateway {node} is down", \
 	  "another gateway serves its routes", "start the gateway, or see 'weftctl route list'") \
 	X(FAULT_ACCESS, "access", IS_NODE, "{node} cannot serve a client, a route or multicast", \

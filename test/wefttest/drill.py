@@ -165,8 +165,9 @@ class Watch:
         return self.seconds() - begun_s
 
 
-def drill(lab, expected, undo=None):
-    """Call it right after the fault. If no hint has a command, `undo` does what the advice says."""
+def drill(lab, expected, undo=None, then=None):
+    """Call it right after the fault. If no hint has a command, `undo` does what the advice says.
+    `then` does what the hints' commands leave to the operator."""
     watch = Watch(lab, expected)
     wait_until(watch.has_settled, 3 * GIVE_UP_S, "the verdicts", poll_s=1)
     harm = watch.find_harm()
@@ -174,6 +175,8 @@ def drill(lab, expected, undo=None):
     watch.paste_hints()
     if undo and not watch.pasted:
         undo()
+    if then:
+        then()
     cured_s = watch.wait_cured()
     named_s = {node.name: round(seconds) for node, seconds in watch.named_s.items()}
     step(f"harm: {harm or 'none'}; seconds until the verdict: {named_s}; "

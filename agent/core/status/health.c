@@ -70,7 +70,7 @@ const char *health_detail(struct status_ctx *ctx, enum fault_code *ret_code)
 		return out_text(ctx->out, "%s", why.text);
 	}
 	if (!ctx->ipam->session.why[0] && targets_all_missed(ctx))
-		return "no other node can be reached: pods here and their routes keep working";
+		return "no other node can be reached";
 	if (ctx->ipam->session.state == SESSION_DENIED && ctx->ipam->session.name_in_use)
 		*ret_code = FAULT_NAME_IN_USE;
 	return ctx->ipam->session.why;

@@ -107,6 +107,7 @@ void report_ipam_all_pods(struct status_ctx *ctx, Weft__Local__Status *report, u
 void report_faults(struct status_ctx *ctx, Weft__Local__Status *report);
 void report_access(struct status_ctx *ctx, Weft__Local__Status *report);
 Weft__Local__Route *report_access_route(struct status_ctx *ctx, const struct access_entry *entry);
+void report_folding(struct status_ctx *ctx, Weft__Local__Status *report);
 void report_promises(struct status_ctx *ctx, Weft__Local__Status *report);
 void report_ports(struct status_ctx *ctx, Weft__Local__Status *report);
 /* Formats a visitor's address, or its IPv6 prefix. */

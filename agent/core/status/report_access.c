@@ -25,6 +25,26 @@ static Weft__Local__Client *client_of(struct status_ctx *ctx, const struct acces
 	return client;
 }
 
+static bool has_pod(const struct status_ctx *ctx, const char *scope)
+{
+	for (struct named_pod pod = { 0 }; names_next_pod(ctx->policy, &pod);)
+		if (scope_has_container(scope, pod.identity))
+			return true;
+	return false;
+}
+
+/* A misspelt network would leave the real one without its exit. */
+static const char *find_empty_scopes(struct status_ctx *ctx, const char *scopes)
+{
+	char scope[NAME_LEN_MAX + 1];
+	const char *list = "";
+
+	while (ctx->access->want.is_complete && access_next_scope(&scopes, scope))
+		if (!has_pod(ctx, scope))
+			list = out_text(ctx->out, "%s%s%s", list, *list ? "," : "", scope);
+	return list;
+}
+
 Weft__Local__Route *report_access_route(struct status_ctx *ctx, const struct access_entry *entry)
 {
 	const struct uid *through = routes_gateway(ctx->access, entry, &ctx->settings->uid);
@@ -36,6 +56,8 @@ Weft__Local__Route *report_access_route(struct status_ctx *ctx, const struct acc
 					   report_text_ip(ctx, entry->route.prefix.ip),
 					   entry->route.prefix.len);
 	route->scopes = out_text(ctx->out, "%s", entry->scopes);
+	if (entry->kind == ACCESS_EXIT)
+		route->empty_scopes = find_empty_scopes(ctx, entry->scopes);
 	if (through && !routes_gateway_is_down(ctx->access, through))
 		route->through = node_text(ctx, through);
 	route->gateways = out_list(ctx->out, entry->n_nodes);

@@ -55,6 +55,8 @@ static void name_targets(struct status_ctx *ctx, const struct access_entry *entr
 			add_name(ctx, &up, pod_text(ctx, &pod));
 	}
 	ret->targets = names_text(ctx, up.n > 0 ? &up : &down);
+	ret->matches_nothing = found->n == 0 && !unheard && ctx->access->want.is_complete;
+	ret->down = up.n == 0 && down.n > 0;
 	ret->unrouted = names_text(ctx, &unrouted);
 	if (*ret->targets)
 		return;

@@ -331,15 +331,16 @@ static void add_absences(struct status_ctx *ctx, Weft__Local__Status *report,
 {
 	/* An isolated node cannot tell whether the leader is running, so it reports its isolation
 	 * first. */
-	bool alone = is_alone(ctx, groups, n_others), is_named;
+	bool alone = is_alone(ctx, groups, n_others);
+	const char *leader;
 	const char *public = n_others > 1 ? add_missing_public(ctx, report, alone) : NULL;
 
 	if (alone && !public)
 		report_add(ctx, report, fault_of_alone(ctx, groups, n_others));
-	is_named = add_missing_leader(ctx, report) && is_only(&groups[DOWN], report->leader);
-	if (!alone && !is_only(&groups[SILENT], public))
+	leader = add_missing_leader(ctx, report) ? report->leader : NULL;
+	if (!alone && !is_only(&groups[SILENT], leader) && !is_only(&groups[SILENT], public))
 		add_group(ctx, report, &groups[SILENT], FAULT_SILENT, "do not answer");
-	if (!alone && !is_named && !is_only(&groups[DOWN], public))
+	if (!alone && !is_only(&groups[DOWN], leader) && !is_only(&groups[DOWN], public))
 		add_group(ctx, report, &groups[DOWN], FAULT_DOWN, "are down");
 	add_group(ctx, report, &groups[OFF], FAULT_OFF,
 		  "were replaced, or have been off for a long time");
@@ -439,6 +440,7 @@ void report_verdict(struct status_ctx *ctx, Weft__Local__Status *report)
 	struct fault_draft verdict;
 
 	add_absences(ctx, report, groups, n_others);
+	report_folding(ctx, report);
 	report->health = HEALTH_BROKEN;
 	if (report->n_faults &&
 	    (report->state == AGENT_IS_READY || explains_unready(ctx, report, report->faults[0]))) {

@@ -271,7 +271,8 @@ def test_next_gateway_takes_over_and_then_packets_are_refused(cluster, world):
         f"weft_route_gateway_up{{prefix={LAN},gateway={name}}}": is_up
         for name, is_up in (("n2", 0), ("n3", 1))})
     cluster.power_off(rig.n3)
-    assert "n2 and n3 are down or cut off" in rig.n1.agent.wait_fault("no-gateway")["what"]
+    rig.n1.agent.wait_status(lambda status: f"affects the route to {LAN}" in str(status["faults"]),
+                             "a fault that names the route")
 
     def is_refused():
         said = rig.web.run("ping", "-c1", "-W1", rig.nas.address, check=False).stdout

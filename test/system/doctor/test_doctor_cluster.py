@@ -210,6 +210,6 @@ def test_leader_is_missing_and_a_node_is_down(cluster):
     doctors.restart(n1)
     wait_healthy(n2)
     cluster.power_off(n3)
-    advice = wait_finding(n1, "status", "n3 is down", 180)["next"]
-    doctors.run_command(n1, advice.split("'")[1])
+    wait_finding(n1, "status", "n3 is down", 180)
+    doctors.run_command(n1, "weftctl forget n3")
     wait_healthy(n1)

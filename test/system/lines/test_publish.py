@@ -350,7 +350,7 @@ def test_nothing_leaks_without_a_front_node(net):
                 traffic.send_datagrams(net.shop, address, [445])
             traffic.wait_open(Dial(net.blog, net.router, "udp/80", address))
         leaked.assert_empty()
-    n3.agent.wait_status(lambda status: "the internet has no gateway" in str(status), "a fault")
+    n3.agent.wait_status(lambda status: "the exit" in str(status["faults"]), "a fault")
 
 
 def test_all_returns_after_a_reboot(net):

@@ -49,9 +49,9 @@ def test_node_that_has_moved_prints_the_command(cluster, screen):
     screen(n1.agent.wait_fault("moved")["next"])
 
 
-def test_homes_are_not_told_to_recover(cluster, screen):
+def test_homes_are_told_to_join_before_they_recover(cluster, screen):
     advice = cluster.nodes[1].agent.wait_fault("leader-missing")["next"]
-    assert "weftctl recover" not in advice
+    assert advice.index("weftctl join") < advice.index("weftctl recover")
     screen(advice)
 
 

@@ -36,13 +36,15 @@ def test_etcd_down(lab, store):
 
 
 def test_leader_off(lab):
-    """The hint lets another manager take over."""
+    """The hint lets another manager take over. Status does not advise forgetting a node so soon."""
+    def forget():
+        lab.n2.weftctl("forget", "--yes", "n1")
     for name in ("n2", "n3"):
         lab.n1.weftctl("promote", name)
     lab.age()
     lab.power_off(lab.n1)
     drill(lab, Expected("leader-missing", also="down", within_s=30, culprit="n1",
-                        evidence="run and start", paste="weftctl (?:leader move|forget)"))
+                        evidence="run and start", paste="weftctl leader move"), then=forget)
 
 
 def test_leader_off_while_a_node_reboots(lab):

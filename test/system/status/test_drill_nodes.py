@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.unsanitized, pytest.mark.cores(0.15)
 def test_node_off(lab):
     lab.age()
     lab.power_off(lab.n2)
-    drill(lab, Expected("down", within_s=30, paste="weftctl forget"))
+    drill(lab, Expected("down", within_s=30), lambda: lab.n1.weftctl("forget", "--yes", "n2"))
 
 
 def test_node_off_for_long(lab):

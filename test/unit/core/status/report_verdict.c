@@ -108,7 +108,7 @@ TEST(a_node_that_is_down_is_named_with_its_time)
 	check_verdict(HEALTH_BROKEN, FAULT_DOWN, "node-7");
 	CHECK(since_s > 0);
 	CHECK_UINT(status()->verdict->since_s, since_s);
-	CHECK(strstr(status()->verdict->next, "'weftctl forget node-7'"));
+	CHECK(!strstr(status()->verdict->next, "forget"));
 	CHECK_SCREEN(status()->verdict->check);
 	suspect(6);
 	wait_s(5);

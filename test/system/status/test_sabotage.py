@@ -1,0 +1,92 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Changes to a host that break a promise, although the nodes still reach each other. They come
+from the grammar of test/tools/saboteur."""
+
+import pytest
+
+from wefttest import NotYet, traffic, wait_until
+from wefttest.sabotage import trial
+from wefttest.sabotage.scene import Scene
+
+pytestmark = [pytest.mark.slow, pytest.mark.cores(0.1), pytest.mark.time_limit(400)]
+
+
+def rule(kind, hook, priority, text):
+    return (f"nft 'table ip other {{{{ chain c {{{{ type {kind} hook {hook} priority {priority}; "
+            f"{text}; }}}}; }}}}'", "nft delete table ip other")
+
+
+def ip(what, text):
+    return f"ip {what} add {text}", f"ip {what} del {text}"
+
+
+FILTER = "dev {other_veth} egress pref 100 protocol ip"
+ROWS = {
+    "ufw_takes_dns": ("n2", "breaks-names", rule("filter", "input", 0, "udp dport 785 drop")),
+    "no_dns_out": ("n1", "breaks-outside-names",
+                   rule("filter", "output", 0, "udp dport 53 reject")),
+    "one_port": ("n2", "breaks-pods", rule("filter", "forward", 50, "tcp dport 5432 reject")),
+    "tc_filter": ("n2", "breaks-pods", (
+        f"tc qdisc add dev {{other_veth}} clsact; tc filter add {FILTER} u32 match ip protocol 6 "
+        "0xff action mirred egress redirect dev lo", f"tc filter del {FILTER}")),
+    "lan_answers": ("n2", "breaks-route",
+                    rule("filter", "prerouting", -300, "ip saddr {nas} drop")),
+    "foreign_mark": ("n2", "breaks-route",
+                     rule("filter", "postrouting", 0, "oifname eth2 meta mark set 0x4000")),
+    "exit_untracked": ("n1", "breaks-exit",
+                       rule("filter", "prerouting", -300, "tcp sport 443 notrack")),
+    "exit_ip_rule": ("n1", "breaks-exit", ip("rule", "pref 50 ipproto tcp dport 443 prohibit")),
+    "port_redirected": ("n1", "breaks-port",
+                        rule("nat", "prerouting", -150, "tcp dport 80 redirect to 8000")),
+    "port_answers": ("n2", "breaks-port",
+                     rule("filter", "postrouting", 300, "ip saddr {web} tcp sport 8080 drop")),
+}
+
+
+@pytest.fixture
+def scene():
+    with Scene() as made:
+        yield made.build()
+
+
+@pytest.mark.parametrize(("name", "code", "commands"), ROWS.values(), ids=ROWS)
+def test_fault_is_named_and_withdrawn(scene, name, code, commands):
+    node = next(node for node in scene.nodes if node.name == name)
+    since = trial.make_change(scene, node, commands[0])
+
+    def is_named():
+        outcome = trial.judge(scene, node, commands[0], since)
+        codes = {status["code"] for status in outcome.statuses.values()}
+        return (outcome.broken and outcome.is_named() and codes == {code}) or NotYet(str(codes))
+    wait_until(is_named, trial.MINUTE_S, "each status to name the promise and the node", poll_s=1)
+    assert trial.make_change(scene, node, commands[1])
+    scene.wait_well()
+
+
+def test_silence_beyond_the_last_hop_is_a_remark(scene):
+    scene.nas.nft("table ip off { chain c { type filter hook input priority 0; policy drop; }; }")
+    status = scene.home.agent.wait_status(lambda status: status["code"] != "well", "a remark",
+                                          seconds=trial.MINUTE_S)
+    assert (status["code"], status["faults"]) == ("silent-host", [])
+
+
+def test_closed_target_port_is_a_remark(scene):
+    scene.cloud.weftctl("publish", "82:3000", "web")
+
+    def has_remark():
+        assert traffic.is_reset(scene.cluster.outside, scene.cloud.address, 82)
+        done = scene.cloud.weftctl("status")
+        return "nothing listens on port 3000 in web" in done or NotYet(done)
+    wait_until(has_remark, trial.MINUTE_S, "a remark", poll_s=1)
+
+
+def test_home_is_off(scene):
+    scene.cluster.power_off(scene.home)
+    scene.cloud.agent.wait_status(lambda status: status["code"] in ("silent", "down"), "its fault",
+                                  seconds=120)
+    screen = scene.cloud.run("script", "-qec", "stty cols 80; weftctl status", "/dev/null",
+                             check=False).stdout
+    print(screen)
+    assert len(screen.splitlines()) <= 12
+    assert "published port" in screen and "192.168.1.0/24" in screen
+    assert not any(word in screen for word in ("remove", "forget", "also"))

@@ -80,6 +80,70 @@ static struct access_entry read_ports(const struct call *call)
 	return entry;
 }
 
+static bool has_name(const Weft__Local__Container *container, const char *name)
+{
+	for (size_t i = 0; i < container->n_names; i++)
+		if (strcmp(container->names[i], name) == 0)
+			return true;
+	return false;
+}
+
+static void find_network(const struct call *call, struct access_entry *entry)
+{
+	const Weft__Local__Status *status = client_ask_status(call, WITH_CONTAINERS);
+	const char **networks = arena_array(call->arena, status->n_containers, sizeof(*networks));
+	char *choices = NULL;
+	size_t n = 0;
+
+	for (size_t i = 0; i < status->n_containers; i++) {
+		const char *network = status->containers[i]->network;
+		bool is_new = has_name(status->containers[i], entry->ports.target);
+
+		for (size_t k = 0; is_new && k < n; k++)
+			is_new = strcmp(networks[k], network) != 0;
+		if (is_new)
+			choices =
+				print_list_add(call->arena, choices, "%s", networks[n++] = network);
+	}
+	if (n == 0)
+		die(call, EXIT_FAILED,
+		    "no container is called %s: see 'weftctl names', or add --network NAME to "
+		    "publish before it runs",
+		    entry->ports.target);
+	if (n > 1)
+		die(call, EXIT_USAGE, "%s is on several networks; choose one with --network: %s",
+		    entry->ports.target, choices);
+	snprintf(entry->scopes, sizeof(entry->scopes), "%s", networks[0]);
+}
+
+/* A node is public if it has a public address, or if the homes find each other through it. */
+static void find_public_node(const struct call *call, const struct rows *rows,
+			     struct access_entry *entry)
+{
+	const Weft__Local__Status *status = client_ask_status(call, WITH_PEERS);
+	struct client_query_names all = { 0 }, public = { 0 };
+	const char *last = NULL;
+	bool has_homes = false;
+
+	for (size_t i = 0; i < status->n_peers; i++)
+		has_homes |= status->peers[i]->behind_nat;
+	for (size_t i = 0; i < status->n_peers; i++) {
+		const Weft__Local__Peer *peer = status->peers[i];
+		struct ip ip = { 0 };
+
+		if (peer->state >= LIVENESS_OFF || !*peer->underlay)
+			continue;
+		client_query_names_add(&all, peer->name);
+		(void)text_parse_ip(peer->underlay, ip.b, &ip.len);
+		if (!peer->behind_nat && (has_homes || status->n_peers == 1 || ip_is_public(&ip)))
+			client_query_names_add(&public, last = peer->name);
+	}
+	if (public.n != 1)
+		die(call, EXIT_USAGE, "name the public node with 'via NODE': %s",
+		    client_query_names_text(TEXT_BUF(NAMES), public.n > 0 ? &public : &all));
+	access_read_nodes(call, rows, last, entry);
+}
+
 static void read_target(const struct call *call, struct access_entry *entry)
 {
 	const char *target = call->args[1], *list = target;
@@ -95,6 +159,8 @@ static void read_target(const struct call *call, struct access_entry *entry)
 		die(call, EXIT_USAGE, "expected a name, or labels like app=web, got '%.80s'",
 		    target);
 	strcpy(entry->ports.target, target);
+	if (call->networks.n == 0 && !call->ns && !is_selector && client_ask_status(call, 0)->names)
+		return find_network(call, entry);
 	access_read_scopes(call, entry);
 	if (strchr(entry->scopes, ','))
 		die(call, EXIT_USAGE, "give only one network or namespace");
@@ -126,7 +192,28 @@ static bool has_port(const struct access_entry *entry, uint32_t protocol, uint32
 	return false;
 }
 
-/* Removes the ports that were not there before, and brings back the earlier nodes. */
+/* Returns the ranges that `added` would take from another entry. */
+static struct access_entry contested(const struct ledger_config *config,
+				     const struct access_entry *old,
+				     const struct access_entry *added)
+{
+	struct access_entry ret = { ACCESS_PORTS };
+
+	if (old->kind != ACCESS_PORTS || entries_find(config, added) == old)
+		return ret;
+	for (size_t i = 0; i < old->ports.n; i++) {
+		bool overlaps = false;
+
+		for (size_t k = 0; k < added->ports.n; k++)
+			overlaps |=
+				port_ranges_overlap(old->ports.ranges[i], added->ports.ranges[k]);
+		if (overlaps)
+			ret.ports.ranges[ret.ports.n++] = old->ports.ranges[i];
+	}
+	return ret;
+}
+
+/* Removes the ports that were not there before, and brings back the earlier nodes and targets. */
 static void undo(const struct call *call, const struct ledger_config *before,
 		 const struct access_entry *added)
 {
@@ -141,6 +228,9 @@ static void undo(const struct call *call, const struct ledger_config *before,
 		access_remove(call, &new);
 	if (front)
 		access_add(call, old ?: front);
+	FOR_EACH_ENTRY (replaced, before)
+		if (contested(before, replaced, added).ports.n > 0)
+			access_add(call, replaced);
 }
 
 static void confirm(const struct call *call, const struct ledger_config *before,
@@ -170,6 +260,86 @@ static void confirm(const struct call *call, const struct ledger_config *before,
 	}
 }
 
+/* ---- mending and noticing mistakes */
+
+static bool is_of_entry(const Weft__Local__Publication *one, const struct access_entry *entry)
+{
+	return strcmp(one->target, entry->ports.target) == 0 &&
+	       strcmp(one->route->scopes, entry->scopes) == 0;
+}
+
+static bool is_typo(const Weft__Local__Status *status, const struct access_entry *entry)
+{
+	for (size_t i = 0; i < status->n_publications; i++)
+		if (is_of_entry(status->publications[i], entry))
+			return status->publications[i]->matches_nothing;
+	return false;
+}
+
+/* Takes the ports away from a target that no node has, not even one that is down. */
+static void replace_typos(const struct call *call, const struct ledger_config *config,
+			  struct access_entry *added)
+{
+	const Weft__Local__Status *status = client_ask_status(call, WITH_CONTAINERS);
+	const struct access_entry *front = entries_front(config);
+
+	FOR_EACH_ENTRY (old, config)
+		if (contested(config, old, added).ports.n > 0 && !is_typo(status, old))
+			return; /* the leader will refuse */
+	FOR_EACH_ENTRY (old, config) {
+		struct access_entry taken = contested(config, old, added);
+
+		if (taken.ports.n == 0)
+			continue;
+		if (added->n_nodes == 0) { /* the last entry takes the list of nodes with it */
+			added->n_nodes = front->n_nodes;
+			memcpy(added->nodes, front->nodes, sizeof(added->nodes));
+		}
+		access_remove(call, &taken);
+		if (!call->json)
+			show_sentence("this replaces the target %s in %s, which runs nowhere",
+				      old->ports.target, old->scopes);
+	}
+}
+
+/* The target's own node sends a SYN, and abandons the connection, so no server logs it. */
+static bool is_closed(const struct call *call, const Weft__Local__Container *target, uint16_t port)
+{
+	Weft__Local__FlowAsk flow = WEFT__LOCAL__FLOW_ASK__INIT;
+	Weft__Local__TraceAsk ask = WEFT__LOCAL__TRACE_ASK__INIT;
+	const Weft__Local__Answer *answer;
+
+	flow.from = target->node;
+	flow.to = target->address;
+	flow.protocol = PROTOCOL_TCP;
+	flow.port = port;
+	ask.flow = &flow;
+	ask.send = ask.answer = true;
+	answer = client_try(call, REQUEST(TRACE, .trace = &ask), CLIENT_TRACE_MS);
+	return answer && answer->trace->is_reset;
+}
+
+static void note_closed_ports(const struct call *call, const struct access_entry *added)
+{
+	const Weft__Local__Status *status = client_ask_status(call, WITH_CONTAINERS);
+	const Weft__Local__Container *target = NULL;
+
+	for (size_t i = 0; i < status->n_containers && !target; i++)
+		if (has_name(status->containers[i], added->ports.target) &&
+		    strcmp(status->containers[i]->network, added->scopes) == 0 &&
+		    !status->containers[i]->down)
+			target = status->containers[i];
+	for (size_t i = 0; target && i < added->ports.n; i++) {
+		struct port_range ports = added->ports.ranges[i];
+
+		if (ports.protocol == PROTOCOL_TCP && ports.first == ports.last &&
+		    is_closed(call, target, ports.to))
+			show_error("nothing listens on port %u in %s; for another port there, "
+				   "publish %u:PORT",
+				   ports.to, target->names[0], ports.first);
+	}
+}
+
 /* ---- the verbs */
 
 static void print_result(const struct call *call, const struct access_entry *added, bool waits)
@@ -181,8 +351,7 @@ static void print_result(const struct call *call, const struct access_entry *add
 		const Weft__Local__Publication *one = status->publications[i];
 		const char *ports;
 
-		if (strcmp(one->target, added->ports.target) != 0 ||
-		    strcmp(one->route->scopes, added->scopes) != 0)
+		if (!is_of_entry(one, added))
 			continue;
 		ports = arena_printf(call->arena, "port%s %s of %s", plural(added->ports.n),
 				     call->arg, one->route->gateways[0]->node);
@@ -225,6 +394,9 @@ static enum exit_status run_publish(const struct call *call)
 	rows = ledger_fetch(call);
 	if (call->args[2])
 		access_read_nodes(call, &rows, call->args[3], &entry);
+	else if (!entries_front(rows.config))
+		find_public_node(call, &rows, &entry);
+	replace_typos(call, rows.config, &entry);
 	access_add(call, &entry);
 	confirm(call, rows.config, &entry);
 	waits = access_agree_advise(call, &rows, &entry);
@@ -233,6 +405,7 @@ static enum exit_status run_publish(const struct call *call)
 		return EXIT_OK;
 	}
 	print_result(call, &entry, waits);
+	note_closed_ports(call, &entry);
 	advise_exit(call, rows.config, &entry);
 	access_note_front(call, &rows, &entry);
 	access_note_empty_networks(call, &entry);
@@ -251,12 +424,29 @@ const struct verb verb_publish = {
 		"TARGET is the name of a container or a Compose service, or labels such as\n"
 		"app=web,tier=front. If several containers match, they share the visitors.\n\n"
 		"NODES is the public node, followed by up to three standbys, with commas. All\n"
-		"published ports and exits share this list, so you need to give it only once.\n\n"
+		"published ports and exits share this list, so you need to give it only once,\n"
+		"and not at all if only one node is public.\n\n"
 		"Options:\n"
-		"  --network NAME  The container network that the target is on.\n"
+		"  --network NAME  The container network that the target is on, if its name alone\n"
+		"                  does not tell.\n"
 		"  --namespace NS  The target's Kubernetes namespace.\n",
 	.run = run_publish,
 };
+
+/* The widths add up to 80 columns, and a column gets what the others do not need. */
+static void add_row(struct table *table, const Weft__Local__Publication *one)
+{
+	struct cell *leads;
+
+	print_table_cell(table, "PORTS", "%s", one->ports)->width_max = 15;
+	print_table_cell(table, "VIA", "%s", access_gateways_text(table->arena, one->route))
+		->width_max = 10;
+	print_table_cell(table, "TARGET", "%s", one->target)->width_max = 12;
+	print_table_cell(table, "IN", "%s", one->route->scopes)->width_max = 13;
+	leads = print_table_cell(table, "LEADS TO", "%s", *one->why ? one->why : one->targets);
+	leads->width_max = 22;
+	leads->colour = *one->why ? SHOW_BAD : SHOW_PLAIN;
+}
 
 static enum exit_status run_list(const struct call *call)
 {
@@ -267,17 +457,8 @@ static enum exit_status run_list(const struct call *call)
 		json_end(call, JSON_FIELD(cJSON_CreateObject(), status, publications));
 		return EXIT_OK;
 	}
-	for (size_t i = 0; i < status->n_publications; i++) {
-		const Weft__Local__Publication *one = status->publications[i];
-
-		print_table_cell(&table, "PORTS", "%s", one->ports);
-		print_table_cell(&table, "VIA", "%s",
-				 access_gateways_text(call->arena, one->route));
-		print_table_cell(&table, "TARGET", "%s", one->target);
-		print_table_cell(&table, "IN", "%s", one->route->scopes);
-		print_table_cell(&table, "LEADS TO", "%s", *one->why ? one->why : one->targets)
-			->colour = *one->why ? SHOW_BAD : SHOW_PLAIN;
-	}
+	for (size_t i = 0; i < status->n_publications; i++)
+		add_row(&table, status->publications[i]);
 	if (status->n_publications == 0)
 		show_line("no ports are published; see 'weftctl publish --help'");
 	else

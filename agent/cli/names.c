@@ -30,12 +30,15 @@ static size_t add_row(struct table *table, Weft__Local__Container *const *all, s
 		for (size_t i = 1; i < all[used]->n_names; i++)
 			aliases = add_word(table->arena, aliases, all[used]->names[i]);
 	}
-	print_table_cell(table, "NAME", "%s", first->n_names ? first->names[0] : "-");
-	print_table_cell(table, "NODE", "%s%s", first->node, first->down ? " (down)" : "");
+	/* These widths add up to 80 columns. A column gets what the others do not need. */
+	print_table_cell(table, "NAME", "%s", first->n_names ? first->names[0] : "-")->width_max =
+		16;
+	print_table_cell(table, "NODE", "%s%s", first->node, first->down ? " (down)" : "")
+		->width_max = 12;
 	print_table_cell(table, "ADDRESS", "%s", first->address);
-	print_table_cell(table, "NETWORKS", "%s", networks);
-	print_table_cell(table, "ALIASES", "%s", aliases ?: "-");
-	print_table_cell(table, "PORTS", "%s", *first->ports ? first->ports : "-");
+	print_table_cell(table, "NETWORKS", "%s", networks)->width_max = 10;
+	print_table_cell(table, "ALIASES", "%s", aliases ?: "-")->width_max = 8;
+	print_table_cell(table, "PORTS", "%s", *first->ports ? first->ports : "-")->width_max = 9;
 	return used;
 }
 

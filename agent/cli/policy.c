@@ -347,12 +347,26 @@ static void print_hops(struct arena *arena, const Weft__Local__Trace *trace)
 
 /* Prints the trace of a packet. `answer` is the trace of its reply, or NULL. `last` equals `answer`
  * if the reply failed, in which case we print the reply's hops too; otherwise it equals `trace`. */
-static void print_trace(struct arena *arena, const Weft__Local__Trace *trace,
-			const Weft__Local__Trace *answer, const Weft__Local__Trace *last)
+static void print_trace(const struct call *call, const Weft__Local__Trace *trace,
+			const Weft__Local__Trace *answer, const Weft__Local__Trace *last,
+			bool has_stand_in)
 {
-	show_wrapped("", "", "%s to %s, %s: %s%s%s", policy_end_name(trace->from),
-		     policy_end_name(trace->to), trace->port, trace->summary,
-		     answer ? "; the answer: " : "", answer ? answer->summary : "");
+	struct arena *arena = call->arena;
+	const char *to = policy_end_name(trace->to), *rest = "";
+
+	/* Nobody expects a server at the default port. */
+	if (answer && answer->is_reset && last == trace && (call->args[2] || call->watch))
+		rest = arena_printf(arena, ", but nothing listens on port %s in %s",
+				    strchr(trace->port, '/') + 1, to);
+	else if (answer)
+		rest = arena_printf(arena, "; the answer: %s", answer->summary);
+	show_wrapped("", "", "%s to %s, %s: %s%s", policy_end_name(trace->from), to, trace->port,
+		     trace->summary, rest);
+	if (last->verdict == HOP_OK && !call->verbose) {
+		if (has_stand_in)
+			show_line("note: its node has sent in place of the pod; see -v");
+		return;
+	}
 	print_hops(arena, trace);
 	if (last == answer) {
 		show_line("the answer:");
@@ -409,7 +423,7 @@ static bool send_as_pod(const struct call *call, const Weft__Local__Explanation 
 }
 
 /* Arranges for the pod, or failing that its node, to send probes. Returns false if neither can. */
-static bool choose_sender(const struct call *call, Weft__Local__TraceAsk *trace)
+static bool choose_sender(const struct call *call, Weft__Local__TraceAsk *trace, bool *ret_stand_in)
 {
 	Weft__Local__ExplainAsk ask = WEFT__LOCAL__EXPLAIN_ASK__INIT;
 	Weft__Local__FlowAsk *flow = ask.flow = trace->flow;
@@ -430,6 +444,7 @@ static bool choose_sender(const struct call *call, Weft__Local__TraceAsk *trace)
 	/* We cannot send from inside the pod, so ask the agent on its node to send the probes. It
 	 * cannot send ICMP, because it runs without CAP_NET_RAW. */
 	trace->send = port.protocol != IPPROTO_ICMP;
+	*ret_stand_in = trace->send && ends->from->type != END_NODE;
 	return trace->send;
 }
 
@@ -457,10 +472,10 @@ static enum exit_status run_trace(const struct call *call)
 	Weft__Local__FlowAsk flow = parse_flow(call);
 	Weft__Local__TraceAsk ask = WEFT__LOCAL__TRACE_ASK__INIT;
 	const Weft__Local__Trace *trace, *answer, *last;
-	bool sends;
+	bool sends, has_stand_in = false;
 
 	ask.flow = &flow;
-	sends = !call->watch && choose_sender(call, &ask);
+	sends = !call->watch && choose_sender(call, &ask, &has_stand_in);
 	if (!sends && !call->watch && !call->json)
 		show_line("note: Weft cannot send this kind of packet, so it is waiting for real "
 			  "traffic");
@@ -481,7 +496,7 @@ static enum exit_status run_trace(const struct call *call)
 				      answer ? json_of(&answer->base) : cJSON_CreateNull());
 		json_end(call, json);
 	} else {
-		print_trace(call->arena, trace, answer, last);
+		print_trace(call, trace, answer, last, has_stand_in);
 	}
 	if (last->verdict == HOP_OK)
 		return EXIT_OK;
@@ -506,7 +521,8 @@ const struct verb verb_trace = {
 		"and 1 if the outcome is unknown. For UDP, no reply is required.\n\n"
 		"Options:\n"
 		"  --watch  Send nothing. Instead, wait up to 5 seconds for FROM to open a\n"
-		"           connection, and trace that. Without PORT, any port matches.\n",
-	.options = { "watch" },
+		"           connection, and trace that. Without PORT, any port matches.\n"
+		"  -v       Show the steps even if the packet arrives.\n",
+	.options = { "watch", "verbose" },
 	.run = run_trace,
 };

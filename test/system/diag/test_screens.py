@@ -20,9 +20,9 @@ NAMES = ("ip-10-0-143-201.eu-central-1.compute.internal",
          "gke-production-europe-default-pool-5f2b8c1d-9qzw")
 POD = "kube-prometheus-stack-kube-state-metrics-7d9c6b5f48-"
 SCREENS = ("status", "status -v", "status --all", "peers", "peers -v", "pods", "pods --all",
-           "events", "events --all", "doctor -v", "test {node}", "trace {pod}1 {pod}2", "test",
-           "who {pod}2", "policy", "policy list", "policy explain {pod}1 {pod}2 80", "config",
-           "set", "reload", "secret", "ipam", "leader", "version", "help", "names",
+           "events", "events --all", "doctor -v", "test {node}", "trace {pod}1 {pod}2 -v",
+           "test", "who {pod}2", "policy", "policy list", "policy explain {pod}1 {pod}2 80",
+           "config", "set", "reload", "secret", "ipam", "leader", "version", "help", "names",
            "client list", "route list", "publish list", "multicast list", "flows", "page",
            "help --all", "forget nobody-{node}{node}")
 # These print one sentence, or a command to paste.

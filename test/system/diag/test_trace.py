@@ -118,7 +118,7 @@ def test_datagram_needs_no_answer(nodes, pair):
 def test_node_sends_without_the_right_to_enter_the_pod(nodes, pair):
     report = nodes[0].json(*CONFINE, "weftctl", "trace", *pair, "-o", "json")
     assert (report["from"]["type"], report["from"]["node"]) == ("node", "n1")
-    assert "--watch" in nodes[0].run(*CONFINE, "weftctl", "trace", *pair)
+    assert "--watch" in nodes[0].run(*CONFINE, "weftctl", "trace", *pair, "-v")
 
 
 def test_refused_node_is_not_taken_for_the_pod(nodes, job, db, pair, enforce, screen):

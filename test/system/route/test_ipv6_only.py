@@ -68,7 +68,7 @@ def test_tools_name_only_the_ipv6_address(near, far):
     wait_until(lambda: far.address in node.run("cat", "/run/weft/names/table", check=False).stdout,
                30, "the name of the far pod")
     for argv in (("cat", "/run/weft/names/table"), ("weftctl", "pods", "--all"),
-                 ("weftctl", "who", "far"), ("weftctl", "trace", "near", "far")):
+                 ("weftctl", "who", "far"), ("weftctl", "trace", "near", "far", "-v")):
         text = node.run(*argv)
         assert far.address in text and key_of(far) not in text, argv
     assert ":".join(near.address.split(":")[:3]) + "::/" in node.weftctl("status")

@@ -154,7 +154,7 @@ def test_joins_commands_and_traces_pass_through_a_neighbour(cluster, web, db, re
         n2.weftctl("set", "max-blocks", "20")
         new.weftctl("leave", "--yes")
         cluster.power_off(new)
-        assert relays[0].name in n1.weftctl("trace", "n1", "n2")
+        assert relays[0].name in n1.weftctl("trace", "n1", "n2", "-v")
     under_stream(web, db, "a node joins and leaves", join_and_leave, lossless=True)
 
 

@@ -28,7 +28,7 @@ unsigned rest_bearable_loss(const struct route_ctx *ctx, const struct peer *peer
 /* Most losses end soon, and a resting pair would take minutes to see that. */
 static bool has_young_loss(const struct route_ctx *ctx, const struct peer *peer)
 {
-	enum { YOUNG_MS = 60000 };
+	enum { YOUNG_MS = 120000 };
 
 	return peer->route.outward.named &&
 	       route_ms_since(ctx, peer->route.outward.since) < YOUNG_MS;

@@ -92,5 +92,5 @@
 #define SCOPE_PODS  "+pod"
 
 /* The SO_PRIORITY of the queries that weft-dns forwards, by which the agent's rules tell them from
- * the host's own. It is the one for interactive traffic, and the highest that needs no privilege. */
+ * the host's own. It is the one for interactive traffic, and needs no privilege. */
 enum { WEFT_DNS_PRIORITY = 6 };

@@ -6,7 +6,6 @@
  */
 #include "core/diag/private.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/text.h"
@@ -232,10 +231,9 @@ static void describe_fault(struct diag_ctx *ctx, const struct suspect *suspect,
 {
 	ret->code = promises[suspect->errand.promise].code;
 	ret->node = suspect->last.node;
-	snprintf(ret->why, sizeof(ret->why), "%s%s %s",
-		 suspect->last.is_of_answer ? "the answer to " : "",
-		 errand_text(ctx, &suspect->errand), suspect->last.why);
-	snprintf(ret->command, sizeof(ret->command), "%s", suspect->advice);
+	text_line(ret->why, "%s%s %s", suspect->last.is_of_answer ? "the answer to " : "",
+		  errand_text(ctx, &suspect->errand), suspect->last.why);
+	memcpy(ret->command, suspect->advice, sizeof(ret->command));
 }
 
 /* Containers wait for each other, and the internet has many dead servers. Neither is news. */
@@ -250,9 +248,9 @@ static bool describe_remark(struct diag_ctx *ctx, const struct suspect *suspect,
 		return false;
 	ret->code = errand->public_port ? FAULT_NO_LISTENER : FAULT_SILENT_HOST;
 	ret->node = errand->far_node;
-	snprintf(ret->why, sizeof(ret->why), "nothing %s on port %u %s %s",
-		 is_closed ? "listens" : "answers", errand->flow.port,
-		 errand->public_port ? "in" : "of", name_of(ctx, &errand->flow.to));
+	text_line(ret->why, "nothing %s on port %u %s %s", is_closed ? "listens" : "answers",
+		  errand->flow.port, errand->public_port ? "in" : "of",
+		  name_of(ctx, &errand->flow.to));
 	return true;
 }
 
@@ -349,9 +347,8 @@ static void keep_advice(struct diag_ctx *ctx, const struct trace_facts *facts,
 	bool is_about_node =
 		strcmp(report->next_node, node_name_of(ctx->node, &suspect->last.node)) == 0;
 
-	snprintf(suspect->advice, sizeof(suspect->advice), "%s",
-		 is_about_node && strlen(report->next) < sizeof(suspect->advice) ? report->next
-										 : "");
+	strcpy(suspect->advice,
+	       is_about_node && strlen(report->next) < HINT_MAX ? report->next : "");
 }
 
 void promises_traced(struct diag_ctx *ctx, const struct trace_facts *facts)

@@ -79,7 +79,7 @@ static void add_cause(struct fault_list *found, const char *finder, const struct
 	};
 
 	/* A record can contain any fault code, so we filter them. A node may blame a peer only for
-	 * what it can see from outside, such as a duplicate name, a wrong secret or a traced packet.
+	 * what it can see from outside, such as a duplicate name or a traced packet.
 	 * About itself it may report faults, but not warnings. */
 	if (is_promise && ctx->promise.code &&
 	    strcmp(fault.node, node_name_of(ctx->node, &ctx->promise.node)) == 0)

@@ -41,7 +41,7 @@ void health_host_checked(struct status_ctx *ctx, size_t n, const struct host_fau
 struct broken_promise {
 	enum fault_code code; /* FAULT_NONE if there is nothing to report */
 	struct uid node;
-	char why[2 * TEXT_LEN_MAX + 1];
+	char why[TEXT_LEN_MAX + 1];
 	char command[HINT_MAX]; /* to run on that node; may be empty */
 };
 

@@ -134,8 +134,7 @@ enum keyword {
 	/* A local program sent the packet, with an SO_PRIORITY that any user may set. The agent's
 	 * probes use a higher priority, and do not match. */
 	UNPRIVILEGED,
-	FORWARDED_QUERY, /* has the SO_PRIORITY with which weft-dns asks other servers */
-	UDP_SPORT,       /* takes an enum port, as does UDP_DPORT */
+	UDP_SPORT, /* takes an enum port, as does UDP_DPORT */
 	UDP_DPORT,
 	TO_PORT_53, /* takes IPPROTO_UDP or IPPROTO_TCP */
 	TO_WEFT_DNS,
@@ -156,8 +155,9 @@ enum keyword {
 	 * address family. */
 	UNFRAGMENTED,
 	/* Packet mark matches. */
-	KUBE_MARK, /* kube-proxy will masquerade the packet */
-	MARK,      /* takes an enum packet_mark, as does SET_MARK */
+	KUBE_MARK,       /* kube-proxy will masquerade the packet */
+	MARK,            /* takes an enum packet_mark, as does SET_MARK */
+	FORWARDED_QUERY, /* has the SO_PRIORITY with which weft-dns asks other servers */
 	/* Conntrack matches. A sender can choose to have no conntrack entry, by making its packet
 	 * invalid, and then only CT_UNKNOWN and CT_NONE match, whatever NOT says. So never make a
 	 * drop depend on these: exempt in one rule, and drop in the next

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The rules that open the published ports on a front node. Most of their base chains are of the type
- * nat, and so see only a flow's first packet. A visitor's packet gets a target's address as its
- * destination, keeps its source, and is then routed like any other packet for a pod.
+ * The rules that open the published ports on a front node. Most of their base chains are of the
+ * type nat, and so see only a flow's first packet. A visitor's packet gets a target's address as
+ * its destination, keeps its source, and is then routed like any other packet for a pod.
  */
 #include "io/ruleset/rows.h"
 

@@ -394,9 +394,6 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 	case UNPRIVILEGED:
 		nft_match_unprivileged(rule);
 		break;
-	case FORWARDED_QUERY:
-		nft_match_meta_u32(rule, NFT_META_PRIORITY, IS, WEFT_DNS_PRIORITY);
-		break;
 	case UDP_SPORT:
 	case UDP_DPORT:
 		nft_match_udp_port(rule, step->keyword == UDP_SPORT ? SPORT : DPORT,
@@ -426,9 +423,7 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 	case DPORT_IN:
 		match_ports(rule, step);
 		break;
-	case TCP_SYN:
-	case TCP_OPENS:
-	case TCP_WITH:
+	case TCP_SYN ... TCP_WITH:
 		match_tcp_flags(rule, step);
 		break;
 	case NEIGHBOUR_DISCOVERY:
@@ -449,6 +444,8 @@ static void add_mark_match(struct nftnl_rule *rule, const struct step *step)
 {
 	if (step->keyword == KUBE_MARK)
 		nft_match_marked(rule);
+	else if (step->keyword == FORWARDED_QUERY)
+		nft_match_meta_u32(rule, NFT_META_PRIORITY, IS, WEFT_DNS_PRIORITY);
 	else
 		nft_match_mark(rule, step->operand);
 }

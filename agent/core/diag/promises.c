@@ -344,11 +344,15 @@ static void keep_advice(struct diag_ctx *ctx, const struct trace_facts *facts,
 			struct suspect *suspect)
 {
 	const Weft__Local__Trace *report = trace_hops_report(ctx, facts);
+	size_t len = strlen(report->next);
 	bool is_about_node =
 		strcmp(report->next_node, node_name_of(ctx->node, &suspect->last.node)) == 0;
 
-	strcpy(suspect->advice,
-	       is_about_node && strlen(report->next) < HINT_MAX ? report->next : "");
+	/* A truncated command could do harm. */
+	if (!is_about_node || len >= HINT_MAX)
+		len = 0;
+	memcpy(suspect->advice, report->next, len);
+	suspect->advice[len] = '\0';
 }
 
 void promises_traced(struct diag_ctx *ctx, const struct trace_facts *facts)

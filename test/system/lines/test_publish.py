@@ -94,7 +94,7 @@ def test_cluster_visits_its_own_port(net):
     ("7001 blog --network=blog", "port 7000-7002 is already published for mail"),
     ("443 blog --network=blog via n2", "one public node at a time"),
     ("443 blog --network=blog via n9", "no node 'n9'"),
-    ("443 blog", "needs --network"),
+    ("443 bolg", "no container is called bolg"),
     ("443-400 blog --network=blog", "expected ports like"),
     ("1-1000:2000 blog --network=blog", "cannot be mapped"),
     ("remove 26", "not all of these ports are published"),

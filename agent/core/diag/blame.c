@@ -10,7 +10,7 @@
 
 #define REDIRECTED "gets another destination from a NAT rule"
 
-struct inquiry {
+struct reading {
 	struct diag_ctx *ctx;
 	const struct trace_facts *facts;
 	const struct journey *journey;
@@ -19,7 +19,7 @@ struct inquiry {
 };
 
 /* Always returns true, for "the packet ends here". */
-static bool conclude(struct inquiry *q, enum blame_kind kind, const char *why)
+static bool conclude(struct reading *q, enum blame_kind kind, const char *why)
 {
 	q->ret->kind = kind;
 	q->ret->node = q->facts->sides[q->which].uid;
@@ -50,7 +50,7 @@ static bool may_be_ban(const struct packet_trace *seen)
 }
 
 /* Any local user may read the status, so the rule's text stays out of it. */
-static bool blame_drop(struct inquiry *q, const struct packet_trace *seen)
+static bool blame_drop(struct reading *q, const struct packet_trace *seen)
 {
 	struct out *out = q->ctx->out;
 	const char *rule = seen->handle ? out_text(out, "the rule with handle %llu in",
@@ -65,7 +65,7 @@ static bool blame_drop(struct inquiry *q, const struct packet_trace *seen)
 				 seen->table, seen->chain));
 }
 
-static bool blame_vanishing(struct inquiry *q, const struct capture_message *news)
+static bool blame_vanishing(struct reading *q, const struct capture_message *news)
 {
 	if (news->onward.state == ROUTE_LOOKUP_NO_ROUTE)
 		return conclude(q, BLAME_NODE, "has no route, or an 'ip rule' forbids it");
@@ -78,7 +78,7 @@ static bool blame_vanishing(struct inquiry *q, const struct capture_message *new
 }
 
 /* The receiver has not seen the packet that the sender has put into the tunnel. */
-static bool blame_gap(struct inquiry *q)
+static bool blame_gap(struct reading *q)
 {
 	const struct capture_message *sent = &q->facts->sides[SENDER].news;
 
@@ -93,7 +93,7 @@ static bool blame_gap(struct inquiry *q)
 				 q->facts->sides[SENDER].name));
 }
 
-static bool blame_absence(struct inquiry *q, const struct capture_message *news)
+static bool blame_absence(struct reading *q, const struct capture_message *news)
 {
 	if (news->lossy || (q->which == SENDER && !q->facts->answer))
 		return conclude(q, BLAME_UNKNOWN, "");
@@ -112,7 +112,7 @@ static bool is_veth(const char *device)
 }
 
 /* Returns false if the packet has got where it should on this node. */
-static bool blame_straying(struct inquiry *q, const struct packet_trace *seen, bool is_last)
+static bool blame_straying(struct reading *q, const struct packet_trace *seen, bool is_last)
 {
 	const struct journey *journey = q->journey;
 	bool is_local = seen->verdict == PACKET_IS_LOCAL, is_tunnel = trace_hint_device(seen->out);
@@ -141,7 +141,7 @@ static bool blame_straying(struct inquiry *q, const struct packet_trace *seen, b
 }
 
 /* Returns false if the packet has passed this node. */
-static bool blame_side(struct inquiry *q, bool is_last)
+static bool blame_side(struct reading *q, bool is_last)
 {
 	const struct capture_message *news = &q->facts->sides[q->which].news;
 	const struct packet_trace *seen = &news->packet;
@@ -176,7 +176,7 @@ struct blame blame_of(struct diag_ctx *ctx, const struct trace_facts *facts,
 		      const struct journey *journey)
 {
 	struct blame blame = { BLAME_ARRIVES };
-	struct inquiry q = { ctx, facts, journey, SENDER, &blame };
+	struct reading q = { ctx, facts, journey, SENDER, &blame };
 	bool has_receiver = !uid_is_zero(&facts->sides[RECEIVER].uid);
 
 	if (blame_side(&q, !has_receiver) || !has_receiver)

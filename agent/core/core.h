@@ -59,12 +59,13 @@ uint64_t core_flows_version(const struct core *core);
  * process wrote is more complete and should be kept. */
 bool core_names_are_relearnt(const struct core *core);
 /* core_names() passes each line of the DNS server's name table to `sink`, in no particular order.
- * core_names_version() changes whenever the lines do, which tells the daemon to rewrite the
+ * Whenever the lines change, so does core_names_versions(), which tells the daemon to rewrite the
  * file. */
 void core_names(const struct core *core, const struct name_sink *sink);
-uint64_t core_names_version(const struct core *core);
-/* Changes only with this node's own pods. */
-uint64_t core_names_local_version(const struct core *core);
+struct names_versions {
+	uint64_t own_pods, pods, pods_and_nodes;
+	size_t n_nodes;
+} core_names_versions(const struct core *core);
 
 /* Returns the addresses of recently connected peers. The caller may save them and pass them to
  * EVENT_START after a restart, to help the agent find the cluster again. */

@@ -26,6 +26,9 @@
  * pacing never delays a name by more than LATEST_MS, whatever that costs.
  */
 enum { PAUSE_MS = 100, RETRY_MS = 1000, SHARE = 100, CREDIT_WRITES = 4, LATEST_MS = 1500 };
+/* Every node rewrites its table for every node that joins. If no pod has changed, the pause grows
+ * by this for each node, so that the cluster as a whole writes at a constant rate. */
+enum { PAUSE_PER_NODE_MS = 20 };
 /* Beyond this many, names that hide the internet's cause no events. `weftctl names` shows all. */
 enum { HIDING_MAX = 64 };
 
@@ -35,10 +38,9 @@ struct agent_names {
 	struct instant paused_until;
 	struct instant paid_at; /* the writes so far have used up our share until then */
 	int64_t price_ms;       /* what the last write has added to that */
-	uint64_t local_version;
-	bool is_inherited; /* an earlier agent has written the file */
-	uint64_t version;  /* the version of the names in the file */
-	struct err err;    /* the result of the last write */
+	bool is_inherited;      /* an earlier agent has written the file */
+	struct names_versions written;
+	struct err err; /* the result of the last write */
 	/* The hashes of the last table's names that hide one on the internet. */
 	struct hiding {
 		size_t n;
@@ -136,10 +138,9 @@ static void write_table(void *arg)
 	names->err = (struct err){ 0 };
 	if (file_publish(&names->dir, WEFT_NAMES_FILE, writer_bytes(&table), 0644, &names->err) >=
 	    0)
-		names->version = core_names_version(agent->core);
+		names->written = core_names_versions(agent->core);
 	names->paused_until = instant_add_ms(loop_now(), names->err.code ? RETRY_MS : PAUSE_MS);
 	names->is_inherited = false;
-	names->local_version = core_names_local_version(agent->core);
 	pay_write(names, cpu_time_us() - began_us);
 }
 
@@ -147,13 +148,17 @@ void agent_names_turn(struct agent *agent)
 {
 	struct agent_names *names = agent->names;
 	struct instant due = { 0 };
+	struct names_versions now;
 
 	if (!names || (names->is_inherited && !core_names_are_relearnt(agent->core)))
 		return;
-	if (names->version == core_names_version(agent->core))
+	now = core_names_versions(agent->core);
+	if (now.pods_and_nodes == names->written.pods_and_nodes)
 		return;
-	/* A container of ours gets no answer at all until the table has it. */
-	if (names->local_version == core_names_local_version(agent->core))
+	/* A container of ours gets no answer at all until the table has it, so it never waits. */
+	if (now.pods == names->written.pods)
+		due = instant_add_ms(names->paused_until, PAUSE_PER_NODE_MS * (int64_t)now.n_nodes);
+	else if (now.own_pods == names->written.own_pods)
 		due = instant_add_ms(names->paid_at, -CREDIT_WRITES * names->price_ms);
 	due = instant_max(due, names->paused_until);
 	loop_timer_start(&names->timer, (uint64_t)MAX(instant_diff_ms(due, loop_now()), 0));

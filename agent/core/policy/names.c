@@ -287,12 +287,14 @@ uint64_t names_local_version(const struct policy_ctx *ctx)
 	return ctx->slices->n_local_changes;
 }
 
-uint64_t names_version(const struct policy_ctx *ctx)
+uint64_t names_pods_version(const struct policy_ctx *ctx)
 {
 	const struct members *members = &ctx->member->members;
-	uint64_t sum = ctx->slices->digest + ctx->slices->n_local_changes +
-		       ctx->enforcing.n_filters + members->digest + ctx->view->version;
+	uint64_t sum =
+		ctx->slices->digest + ctx->slices->n_local_changes + ctx->enforcing.n_filters;
 
+	if (ctx->slices->n == 0)
+		return sum;
 	for (size_t slot = 0; (slot = bitmap_next(&members->suspected, slot)) != BITMAP_NONE;
 	     slot++)
 		sum += (uint64_t)(slot + 1) << 32;
@@ -300,4 +302,9 @@ uint64_t names_version(const struct policy_ctx *ctx)
 		if (ctx->route->peers.items[i]->verdict.state == PATH_SILENT)
 			sum += (uint64_t)(i + 1) << 48;
 	return sum;
+}
+
+uint64_t names_version(const struct policy_ctx *ctx)
+{
+	return names_pods_version(ctx) + ctx->member->members.digest + ctx->view->version;
 }

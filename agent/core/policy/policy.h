@@ -270,6 +270,8 @@ void names_list(const struct policy_ctx *ctx, const struct name_sink *sink);
 bool names_are_relearnt(const struct policy_ctx *ctx);
 /* Returns a number that changes whenever a local pod does. */
 uint64_t names_local_version(const struct policy_ctx *ctx);
+/* Likewise for the pods of all nodes, and then for pods and nodes. */
+uint64_t names_pods_version(const struct policy_ctx *ctx);
 uint64_t names_version(const struct policy_ctx *ctx);
 
 /* ---- bypass.c: noticing that the container runtime does not call Weft */

@@ -272,7 +272,13 @@ void docker_serve(int fd, int wake_fd, const char *api, struct log *log)
 	SCOPED_CLIENT(client);
 	SCOPED_ARENA(arena);
 	SCOPED_JSON(call, docker_api_read(fd, &arena, &path));
-	int result = run_call(&client, api, path, call, log, answer, &joined);
+	const char *sandbox = json_text_of(call, "SandboxKey");
+	int result =
+		*sandbox && docker_mounts_are_hidden(fd, sandbox)
+			? err_refuse(&client.err, EOPNOTSUPP,
+				     "this Docker hides its containers from the host, as the "
+				     "snap does, so install docker.io or docker-ce in its place")
+			: run_call(&client, api, path, call, log, answer, &joined);
 	char wake = WAKE_FOR_PODS;
 
 	if (may_lack_network(path) && !docker_network_keep(api, log))

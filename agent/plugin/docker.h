@@ -120,6 +120,11 @@ enum { WAKE_FOR_PODS, WAKE_FOR_NETWORK_TOO };
  * call. Returns when all writers have closed this pipe, which means that the driver has exited. */
 void docker_sweep(int wake_fd, const char *api, struct log *log);
 
+/* ---- docker_mounts.c: whether we can see the containers' namespaces */
+
+/* Whether the dockerd at the other end of `fd` keeps its mounts below this path to itself. */
+bool docker_mounts_are_hidden(int fd, const char *sandbox);
+
 /* ---- docker_api.c: HTTP exchanges with dockerd */
 
 /* Reads an HTTP message and returns its parsed body, or NULL if the body is missing or is not valid

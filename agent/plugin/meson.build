@@ -20,8 +20,8 @@ weft_netavark = executable('weft', 'netavark.c', 'subnet.c',
 	install_dir: get_option('libexecdir') / 'netavark')
 
 weft_docker = executable('weft-docker', 'docker_main.c', 'docker.c', 'docker_api.c',
-	'docker_asker.c', 'docker_network.c', 'docker_notes.c', 'docker_ports.c', 'docker_sweep.c',
-	'sandbox.c', 'sandbox_dns.c', 'subnet.c',
+	'docker_asker.c', 'docker_mounts.c', 'docker_network.c', 'docker_notes.c',
+	'docker_ports.c', 'docker_sweep.c', 'sandbox.c', 'sandbox_dns.c', 'subnet.c',
 	dependencies: [plugin_dep, io_dep],
 	link_with: version_lib,
 	implicit_include_directories: false,

@@ -14,15 +14,31 @@ struct agent_attempts {
 	struct ruleset_samples earlier;
 };
 
-static bool was_there(const struct ruleset_samples *earlier, const struct ruleset_sample *sample)
+static bool has_flow(const struct ruleset_samples *samples, enum ruleset_set map,
+		     const struct conntrack_tuple *flow, bool with_client_port)
 {
-	for (size_t i = 0; i < earlier->n; i++) {
-		const struct conntrack_tuple *a = &earlier->items[i].tuple, *b = &sample->tuple;
+	for (size_t i = 0; i < samples->n; i++) {
+		const struct conntrack_tuple *other = &samples->items[i].tuple;
 
-		if (a->port == b->port && ip_eq(&a->ip, &b->ip) && ip_eq(&a->to_ip, &b->to_ip))
+		if (samples->items[i].map == map && ip_eq(&other->ip, &flow->ip) &&
+		    ip_eq(&other->to_ip, &flow->to_ip) &&
+		    (!with_client_port || other->port == flow->port))
 			return true;
 	}
 	return false;
+}
+
+/* Returns a negative number if it is not the time to tell. Conntrack sees a DNS answer before most
+ * firewalls do, and no client acknowledges one, so those have samples of their own. */
+static int is_answered(const struct agent_attempts *attempts, const struct ruleset_samples *now,
+		       const struct ruleset_sample *sample, struct netlink *conntrack)
+{
+	if (sample->map == NFT_ANSWERS ||
+	    !has_flow(&attempts->earlier, sample->map, &sample->tuple, true))
+		return -1;
+	if (sample->tuple.protocol == PROTOCOL_UDP)
+		return has_flow(now, NFT_ANSWERS, &sample->tuple, false);
+	return conntrack_is_answered(conntrack, &sample->tuple);
 }
 
 static void judge_samples(void *arg)
@@ -43,15 +59,13 @@ static void judge_samples(void *arg)
 		(void)netlink_open(&conntrack, NETLINK_NETFILTER, &(struct err){ 0 });
 	for (size_t i = 0; i < now.n && conntrack.fd >= 0; i++) {
 		const struct conntrack_tuple *tuple = &now.items[i].tuple;
-		int is_answered = was_there(&attempts->earlier, &now.items[i])
-					  ? conntrack_is_answered(&conntrack, tuple)
-					  : -1;
+		int result = is_answered(attempts, &now, &now.items[i], &conntrack);
 
-		if (is_answered >= 0)
+		if (result >= 0)
 			judged[n++] = (struct attempt){ { tuple->ip, tuple->to_ip, tuple->protocol,
 							  tuple->to_port },
-							now.items[i].is_visit,
-							is_answered };
+							now.items[i].map == NFT_VISITS,
+							result };
 	}
 	netlink_close(&conntrack);
 	free(attempts->earlier.items);

@@ -11,7 +11,7 @@ TREE = pathlib.Path(SOURCE)
 PAGE = (TREE / "docs/reference/host.md").read_text()
 RECORD = "".join(path.read_text() for path in TREE.glob("test/screens/system/host/*.txt"))
 PRIORITIES = {"raw": -300, "mangle": -150, "dstnat": -100, "filter": 0, "srcnat": 100}
-IN_SOURCE = {"BEFORE_DEFRAG": -450, "CONNTRACK": -200,
+IN_SOURCE = {"FIRST": -3000, "LAST": 3000, "CONNTRACK": -200,
              **{name.upper(): value for name, value in PRIORITIES.items()}}
 HOOKS = {"PRE_ROUTING": "prerouting", "LOCAL_IN": "input", "FORWARD": "forward",
          "LOCAL_OUT": "output", "POST_ROUTING": "postrouting"}

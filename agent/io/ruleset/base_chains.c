@@ -24,12 +24,15 @@
 	}
 
 enum {
-	BEFORE_DEFRAG = NF_IP_PRI_RAW_BEFORE_DEFRAG, /* -450 */
-	RAW = NF_IP_PRI_RAW,                         /* -300 */
-	CONNTRACK = NF_IP_PRI_CONNTRACK,             /* -200 */
-	DSTNAT = NF_IP_PRI_NAT_DST, /* -100, where kube-proxy and Docker translate */
-	FILTER = NF_IP_PRI_FILTER,  /* 0; firewalld has 10 */
-	SRCNAT = NF_IP_PRI_NAT_SRC, /* 100, where they masquerade */
+	/* Attempts are sampled before any other firewall can drop them, and answers after all have
+	 * let them pass (docs/internals/promises.md). The kernel defragments at -400. */
+	FIRST = -3000,
+	LAST = 3000,
+	RAW = NF_IP_PRI_RAW,             /* -300 */
+	CONNTRACK = NF_IP_PRI_CONNTRACK, /* -200 */
+	DSTNAT = NF_IP_PRI_NAT_DST,      /* -100, where kube-proxy and Docker translate */
+	FILTER = NF_IP_PRI_FILTER,       /* 0; firewalld has 10 */
+	SRCNAT = NF_IP_PRI_NAT_SRC,      /* 100, where they masquerade */
 };
 
 /* clang-format off */
@@ -41,8 +44,8 @@ const struct chain_row base_chains[] = {
 
 	/* We check the source of each fragment. Otherwise a forged fragment could become part of
 	 * another pod's packet, or be quoted in an ICMP error to the address that it claims. */
-	ON(PRE_ROUTING, "filter", "prerouting", BEFORE_DEFRAG, ALWAYS),
-	ON(PRE_ROUTING, "filter", "publish_sample", BEFORE_DEFRAG + 1, ALWAYS),
+	ON(PRE_ROUTING, "filter", "prerouting", FIRST, ALWAYS),
+	ON(PRE_ROUTING, "filter", "publish_sample", FIRST + 1, ALWAYS),
 	/* Packets that are dropped or untracked up to here create no conntrack entry. */
 	ON(PRE_ROUTING, "filter", "relay_wg", RAW, RELAYING),
 	ON(PRE_ROUTING, "filter", "before_conntrack", CONNTRACK - 1, FAST_PATH),
@@ -75,6 +78,7 @@ const struct chain_row base_chains[] = {
 	ON(LOCAL_IN, "filter", "policy_input", FILTER + 1, POLICY),
 	/* Here and below, 1000 is after all other firewalls. */
 	ON(LOCAL_IN, "filter", "wg_input", FILTER + 1000, ENCRYPTION),
+	ON(LOCAL_IN, "filter", "dns_input", LAST, NAMES),
 
 	ON(FORWARD, "filter", "client_forward", FILTER - 1, KUBERNETES),
 	ON(FORWARD, "filter", "policy_forward", FILTER, POLICY),
@@ -83,7 +87,7 @@ const struct chain_row base_chains[] = {
 	/* It removes the marks that all those filters have read. */
 	ON(FORWARD, "filter", "route_finish", FILTER + 2000, ALWAYS),
 
-	ON(LOCAL_OUT, "filter", "output", RAW, ALWAYS),
+	ON(LOCAL_OUT, "filter", "output", FIRST, ALWAYS),
 	ON(LOCAL_OUT, "filter", "multicast_output", RAW, ALWAYS),
 	ON(LOCAL_OUT, "nat", "dns_output", DSTNAT - 10, NAMES | NAT),
 	ON(LOCAL_OUT, "nat", "host_ports_output", DSTNAT + 10, HOST_PORTS | NAT),
@@ -101,8 +105,8 @@ const struct chain_row base_chains[] = {
 	ON(POST_ROUTING, "nat", "no_snat", SRCNAT - 10, PLAIN_MACHINE | NAT),
 	ON(POST_ROUTING, "nat", "wg_snat", SRCNAT - 10, ENCRYPTION | NAT),
 	ON(POST_ROUTING, "nat", "postrouting", SRCNAT + 10, NAT),
-	ON(POST_ROUTING, "filter", "postrouting_filter", SRCNAT + 20, ALWAYS),
 	ON(POST_ROUTING, "filter", "front_check_source", SRCNAT + 21, POD_SIDE | HAS_EXIT),
+	ON(POST_ROUTING, "filter", "postrouting_filter", LAST, ALWAYS),
 	{ { 0 } },
 };
 /* clang-format on */

@@ -136,7 +136,8 @@ enum keyword {
 	UNPRIVILEGED,
 	UDP_SPORT, /* takes an enum port, as does UDP_DPORT */
 	UDP_DPORT,
-	TO_PORT_53, /* takes IPPROTO_UDP or IPPROTO_TCP */
+	TO_PORT_53,   /* takes IPPROTO_UDP or IPPROTO_TCP */
+	FROM_PORT_53, /* over UDP */
 	TO_WEFT_DNS,
 	ASKS_TOO_OFTEN, /* the sending pod exceeds DNS_PER_SECOND */
 	LONGER_THAN_A_QUERY,

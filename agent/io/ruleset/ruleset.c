@@ -414,7 +414,7 @@ void ruleset_read_busy_blocks(struct ruleset *ruleset, struct bitmap *blocks)
 
 struct sample_reading {
 	struct ruleset_samples *samples;
-	bool is_visit;
+	enum ruleset_set map;
 };
 
 /* Each part of a key fills a register of four bytes. */
@@ -432,16 +432,15 @@ static void add_sample(void *arg, const uint8_t *key)
 	tuple.port = reader_be16(&r);
 	if (key)
 		*VEC_PUSH(all->items, all->n, all->cap) =
-			(struct ruleset_sample){ tuple, reading->is_visit };
+			(struct ruleset_sample){ tuple, reading->map };
 }
 
 void ruleset_read_samples(struct ruleset *ruleset, struct ruleset_samples *ret)
 {
-	for (enum ruleset_set set = NFT_ATTEMPTS; set <= NFT_VISITS; set++)
+	for (enum ruleset_set set = NFT_ATTEMPTS; set <= NFT_ANSWERS; set++)
 		if (ruleset_items_find(&ruleset->have, NFT_ITEM_SET, nft_sets[set].name))
 			(void)ruleset_read_elements(ruleset->nl, &nft_sets[set], add_sample,
-						    &(struct sample_reading){ ret,
-									      set == NFT_VISITS },
+						    &(struct sample_reading){ ret, set },
 						    &(struct err){ 0 });
 }
 

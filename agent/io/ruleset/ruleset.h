@@ -120,6 +120,7 @@ enum ruleset_set {
 	 * (docs/internals/promises.md). Our rules fill them. */
 	NFT_ATTEMPTS,
 	NFT_VISITS,
+	NFT_ANSWERS,   /* likewise, of the DNS answers that have passed all rules */
 	NFT_DNS_RATES, /* our rules keep each host veth's rate of DNS queries here */
 	NFT_PODS,      /* pairs of a host veth and the address that its pod may send from */
 	NFT_FORWARDING_ENABLED, /* devices whose forwarding we switched on */
@@ -429,11 +430,11 @@ struct ruleset_samples {
 	size_t n, cap;
 	struct ruleset_sample {
 		struct conntrack_tuple tuple;
-		bool is_visit;
+		enum ruleset_set map;
 	} * items; /* on the heap */
 };
 
-/* Adds the attempts that the rules have sampled lately. */
+/* Adds the attempts and answers that the rules have sampled lately. */
 void ruleset_read_samples(struct ruleset *ruleset, struct ruleset_samples *ret);
 /*
  * Marks in `asked` the remote pods to which a local pod has opened a non-TCP flow within the last

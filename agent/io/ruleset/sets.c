@@ -23,10 +23,10 @@
 	}
 
 /* A busier node judges only some of its flows at a time. */
-#define SAMPLES(name)                                                                            \
-	{                                                                                        \
-		name, TYPE_FLOW(TYPE_IPADDR), 16, ORDER_NETWORK, NFT_EXTRA_REMOVED, ALWAYS, 256, \
-			NFT_SET_MAP | NFT_SET_EVAL | NFT_SET_TIMEOUT, TYPE_PORT, 2               \
+#define SAMPLES(name, when)                                                                    \
+	{                                                                                      \
+		name, TYPE_FLOW(TYPE_IPADDR), 16, ORDER_NETWORK, NFT_EXTRA_REMOVED, when, 256, \
+			NFT_SET_MAP | NFT_SET_EVAL | NFT_SET_TIMEOUT, TYPE_PORT, 2             \
 	}
 
 /* The capacity of the set of members' underlay addresses. Each member may have two there while its
@@ -80,8 +80,9 @@ const struct ruleset_set_kind nft_sets[NFT_SETS] = {
 			     2 * ASKED_ADDRESSES, NFT_SET_EVAL | NFT_SET_TIMEOUT },
 	[NFT_ASKED_PODS6] = { "asked_pods6", TYPE_IP6ADDR, 16, ORDER_NETWORK, NFT_EXTRA_REMOVED,
 			      POLICY | IPV6, 2 * ASKED_ADDRESSES, NFT_SET_EVAL | NFT_SET_TIMEOUT },
-	[NFT_ATTEMPTS] = SAMPLES("attempts"),
-	[NFT_VISITS] = SAMPLES("publish_attempts"),
+	[NFT_ATTEMPTS] = SAMPLES("attempts", ALWAYS),
+	[NFT_VISITS] = SAMPLES("publish_attempts", ALWAYS),
+	[NFT_ANSWERS] = SAMPLES("dns_answers", NAMES),
 	[NFT_DNS_RATES] = { "dns_rates", TYPE_IFNAME, 16, ORDER_HOST, NFT_EXTRA_REMOVED, NAMES,
 			    BLOCKS_MAX, NFT_SET_EVAL | NFT_SET_TIMEOUT },
 	[NFT_PODS] = { "pods", TYPE_IFNAME << TYPE_BITS | TYPE_IPADDR, 20, ORDER_MIXED,

@@ -404,6 +404,9 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 		nft_match_dport(rule, (uint8_t)step->operand,
 				step->keyword == TO_PORT_53 ? 53 : WEFT_DNS_PORT);
 		break;
+	case FROM_PORT_53:
+		nft_match_udp_port(rule, SPORT, 53);
+		break;
 	case ASKS_TOO_OFTEN:
 		nft_load_meta(rule, NFT_META_IIFNAME, NFT_REG_1);
 		nft_exceed_by_key(rule, nft_sets[NFT_DNS_RATES].name, DNS_PER_SECOND, DNS_AT_ONCE);
@@ -790,15 +793,18 @@ static void load_flow(struct nftnl_rule *rule, bool is_answer, uint8_t len)
 	load_protocol_and_port(rule, is_answer ? SPORT : DPORT, NFT_REG32_00 + 2 * words);
 }
 
-/* The first attempt stays until it expires, so that the agent can see what became of it. */
-static void add_sample(struct nftnl_rule *rule, const char *map)
+/* The first attempt stays until it expires, so that the agent can see what became of it. Each
+ * answer renews its sample, which therefore outlasts that of its query. */
+static void add_sample(struct nftnl_rule *rule, const char *map, bool is_answer)
 {
 	struct nftnl_expr *dynset;
 
-	load_flow(rule, false, 4);
-	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, SPORT, 2, NFT_REG_2);
+	load_flow(rule, is_answer, 4);
+	nft_load_payload(rule, NFT_PAYLOAD_TRANSPORT_HEADER, is_answer ? DPORT : SPORT, 2,
+			 NFT_REG_2);
 	dynset = nft_remember(rule, map, SAMPLE_MS);
-	nftnl_expr_set_u32(dynset, NFTNL_EXPR_DYNSET_OP, NFT_DYNSET_OP_ADD);
+	if (!is_answer)
+		nftnl_expr_set_u32(dynset, NFTNL_EXPR_DYNSET_OP, NFT_DYNSET_OP_ADD);
 	nftnl_expr_set_u32(dynset, NFTNL_EXPR_DYNSET_SREG_DATA, NFT_REG_2);
 }
 
@@ -833,7 +839,7 @@ static void add_flows_step(struct builder *b, const struct step *step)
 		nft_remember(b->rule, set, REMEMBER_MS);
 		break;
 	case SAMPLE:
-		add_sample(b->rule, set);
+		add_sample(b->rule, set, step->operand == NFT_ANSWERS);
 		break;
 	default:
 		assert(false && "not a step for flows");

@@ -57,7 +57,7 @@ enum fault_level {
 	  "set rp_filter to 2 on the interface that connects the nodes") \
 	X(FAULT_ROUTE_CONFLICT, "route-conflict", IS_CAUSE, \
 	  "another program's route on {node} overlaps the pod range", \
-	  "packets for some pods are sent to the wrong place", \
+	  "some pods cannot be reached, because their packets go to the wrong place", \
 	  "move that route or network out of the pod range") \
 	X(FAULT_KERNEL, "kernel", IS_CAUSE, \
 	  "{node} cannot apply part of its network configuration", \
@@ -137,8 +137,8 @@ enum fault_level {
 	  "the cause is unknown, but is usually an overloaded or faulty link. Look for errors " \
 	  "and drops in 'ip -s link' on the host {node}, and at its switch port") \
 	X(FAULT_TCP_LOST, "tcp-lost", IS_PATH, \
-	  "TCP from {peer} does not reach the pods on {node}", \
-	  "connections between their pods hang, although UDP gets through the tunnel", \
+	  "TCP probes from {peer} get no answer from {node}", \
+	  "connections between their pods may hang, although UDP gets through the tunnel", \
 	  "on the host {node}, look for a transparent proxy ('ip rule') or a tc filter on all " \
 	  "veths, or try 'ethtool -K weft-vx tx-checksum-ip-generic off'. If pods do connect, " \
 	  "let its firewall forward TCP {detail} within the pod range") \
@@ -398,7 +398,11 @@ enum fault_level {
 	  "the target of a published port does not answer", "its visitors get nothing", \
 	  "start its server, or publish the port on which it listens, as in 80:3000") \
 	X(FAULT_SILENT_HOST, "silent-host", IS_WARNING, "a host behind a route does not answer", \
-	  "Weft has delivered the connections to its network", "check that host")
+	  "Weft has delivered the connections to its network", "check that host") \
+	X(FAULT_NO_CONNECTION, "no-connection", IS_ABSENCE, \
+	  "{node} answers probes, but no TCP connections", \
+	  "the agents exchange no news. If all TCP is blocked, pods cannot connect either", \
+	  "allow TCP {tcp} between {peer} and {node}")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

@@ -25,7 +25,7 @@ enum {
 	LEASE_LASTS_MS = 30000,
 };
 
-enum absence { PRESENT, DOWN, SILENT, LATE, UNHEARD, UNMEASURED, OFF, REMOVED, ABSENCES };
+enum absence { PRESENT, DOWN, SILENT, NO_TCP, LATE, UNHEARD, UNMEASURED, OFF, REMOVED, ABSENCES };
 
 /* The nodes that share one value of enum absence, such as all that are down. */
 struct group {
@@ -48,6 +48,17 @@ static bool is_long_silent(const struct status_ctx *ctx, const struct path_verdi
 	       instant_diff_ms(ctx->out->now, path->since) >= SILENT_LASTS_MS;
 }
 
+/* The failure detector goes by TCP, but an agent that answers our probes is not down. */
+static bool answers_probes(const struct status_ctx *ctx, const struct uid *uid)
+{
+	const struct member *member = members_by_uid(&ctx->member->members, uid);
+	const struct peer *peer = peers_find(&ctx->route->peers, uid);
+
+	return member && member->suspicion && peer && !peer->prober.is_silent &&
+	       peer->route.has_answered &&
+	       instant_after(peer->route.answered_at, suspicions_since(ctx->member, member));
+}
+
 static enum absence absence_of(const struct status_ctx *ctx, const struct uid *uid,
 			       struct instant *ret_since)
 {
@@ -65,6 +76,8 @@ static enum absence absence_of(const struct status_ctx *ctx, const struct uid *u
 	*ret_since = silent ? path->since : instant_never();
 	if (member && member->suspicion)
 		*ret_since = instant_min(*ret_since, suspicions_since(ctx->member, member));
+	if ((liveness == LIVENESS_DOWN || liveness == LIVENESS_OFF) && answers_probes(ctx, uid))
+		return NO_TCP;
 	if (!member || liveness != LIVENESS_ALIVE)
 		return by_liveness[liveness];
 	if (silent)
@@ -283,6 +296,8 @@ static bool add_missing_leader(struct status_ctx *ctx, Weft__Local__Status *repo
 	const struct path_verdict *path = verdict_find(ctx->route, uid);
 	struct instant since = ctx->replica->trust.missing_since;
 
+	if (answers_probes(ctx, uid))
+		return false;
 	if (is_long_silent(ctx, path) && !conns_up_with(&ctx->member->conns, uid) &&
 	    !has_just_reconnected(ctx))
 		since = path->since;
@@ -342,6 +357,9 @@ static void add_absences(struct status_ctx *ctx, Weft__Local__Status *report,
 		add_group(ctx, report, &groups[SILENT], FAULT_SILENT, "do not answer");
 	if (!alone && !is_only(&groups[DOWN], leader) && !is_only(&groups[DOWN], public))
 		add_group(ctx, report, &groups[DOWN], FAULT_DOWN, "are down");
+	if (!alone)
+		add_group(ctx, report, &groups[NO_TCP], FAULT_NO_CONNECTION,
+			  "answer probes, but no TCP connections");
 	add_group(ctx, report, &groups[OFF], FAULT_OFF,
 		  "were replaced, or have been off for a long time");
 	for (size_t i = 0; i < report->n_faults; i++) {

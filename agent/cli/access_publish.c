@@ -302,21 +302,27 @@ static void replace_typos(const struct call *call, const struct ledger_config *c
 	}
 }
 
-/* The target's own node sends a SYN, and abandons the connection, so no server logs it. */
 static bool is_closed(const struct call *call, const Weft__Local__Container *target, uint16_t port)
 {
-	Weft__Local__FlowAsk flow = WEFT__LOCAL__FLOW_ASK__INIT;
-	Weft__Local__TraceAsk ask = WEFT__LOCAL__TRACE_ASK__INIT;
-	const Weft__Local__Answer *answer;
+	const Weft__Local__Trace *answer =
+		attempts_trace(call, target->node, target->address, port, true);
 
-	flow.from = target->node;
-	flow.to = target->address;
-	flow.protocol = PROTOCOL_TCP;
-	flow.port = port;
-	ask.flow = &flow;
-	ask.send = ask.answer = true;
-	answer = client_try(call, REQUEST(TRACE, .trace = &ask), CLIENT_TRACE_MS);
-	return answer && answer->trace->is_reset;
+	return answer && answer->is_reset;
+}
+
+static void note_unanswered(const struct call *call, const struct access_entry *added)
+{
+	const Weft__Local__Status *status = client_ask_status(call, WITH_PEERS);
+
+	for (size_t i = 0; i < status->n_publications; i++) {
+		Weft__Local__Publication one = *status->publications[i];
+		const char *fact;
+
+		one.ports = call->args[0]; /* the older ones are not this command's business */
+		fact = is_of_entry(&one, added) ? attempts_visit(call, status, &one) : NULL;
+		if (fact)
+			show_error("%s; " ATTEMPTS_VISIT_ADVICE, fact);
+	}
 }
 
 static void note_closed_ports(const struct call *call, const struct access_entry *added)
@@ -406,6 +412,8 @@ static enum exit_status run_publish(const struct call *call)
 	}
 	print_result(call, &entry, waits);
 	note_closed_ports(call, &entry);
+	if (!waits)
+		note_unanswered(call, &entry);
 	advise_exit(call, rows.config, &entry);
 	access_note_front(call, &rows, &entry);
 	access_note_empty_networks(call, &entry);

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/text.h"
+#include "base/vec.h"
 #include "base/xalloc.h"
 #include "cli/cli.h"
 #include "cli/print.h"
@@ -261,13 +262,40 @@ static bool fix_faults(const struct call *call, const struct doctor_report *repo
  * repair, and would otherwise still report the old faults. */
 enum { SETTLE_S = 15 };
 
+static struct doctor_report examine(const struct call *call, cJSON *host, struct doctor_agent *ret)
+{
+	unsigned lists = WITH_PEERS | WITH_PODS | (call->bundle ? WITH_BLOCKS : 0);
+	const Weft__Local__Status *status;
+	struct doctor_report report;
+
+	*ret = client_poll_status(call, lists, CLIENT_SHOW_MS);
+	status = ret->status;
+	if (status && status->n_pods > 0 && status->state == AGENT_IS_READY) {
+		status = client_poll_status(call, WITH_PODS | WITH_CONTAINERS, CLIENT_SHOW_MS)
+				 .status;
+		if (status)
+			attempts_of_containers(call, status);
+		*ret = client_poll_status(call, lists, CLIENT_SHOW_MS);
+		status = ret->status;
+	}
+	report = doctor_run(ret, host, call->arena);
+	for (size_t i = 0; status && status->n_faults == 0 && i < status->n_publications; i++) {
+		const char *fact = attempts_visit(call, status, status->publications[i]);
+
+		if (fact)
+			*VEC_PUSH(report.findings, report.n_findings, report.cap_findings) =
+				(struct finding){ FINDING_FAULT, .check = "publish", .fact = fact,
+						  .advice = ATTEMPTS_VISIT_ADVICE };
+	}
+	return report;
+}
+
 static enum exit_status run_doctor(const struct call *call)
 {
 	cJSON *host = call->bundle ? cJSON_CreateObject() : NULL;
 	bool to_output = call->bundle && strcmp(call->bundle, "-") == 0;
-	unsigned lists = WITH_PEERS | WITH_PODS | (call->bundle ? WITH_BLOCKS : 0);
-	struct doctor_agent agent = client_poll_status(call, lists, CLIENT_SHOW_MS);
-	struct doctor_report report = doctor_run(&agent, host, call->arena);
+	struct doctor_agent agent;
+	struct doctor_report report = examine(call, host, &agent);
 	size_t faults;
 
 	if (call->fix && (call->json || call->bundle || !isatty(STDIN_FILENO)))
@@ -276,8 +304,7 @@ static enum exit_status run_doctor(const struct call *call)
 	if (call->fix && fix_faults(call, &report)) {
 		free(report.findings);
 		status_wait_well(call, SETTLE_S);
-		agent = client_poll_status(call, lists, CLIENT_SHOW_MS);
-		report = doctor_run(&agent, NULL, call->arena);
+		report = examine(call, NULL, &agent);
 	}
 	faults = count_level(&report, FINDING_FAULT);
 	if (call->json && !to_output)
@@ -307,6 +334,9 @@ const struct verb verb_doctor = {
 		"includes any faults that the agent has detected. For each fault, it explains the\n"
 		"effect and suggests a repair. Checks that cannot be run here are listed as\n"
 		"\"unseen\". Nothing is changed unless you use --fix.\n\n"
+		"It also sends a few packets from this node's containers, to test names, other\n"
+		"containers, routes and the exit, and has another node visit the published ports.\n"
+		"No application sees these packets.\n\n"
 		"The command also works when the agent is not running. In that case it reads the\n"
 		"settings from /etc/weft/weftd.conf.\n\n"
 		"The exit status is 0 if no fault is found and 3 if one is. It is 1 if the agent\n"

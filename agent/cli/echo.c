@@ -15,7 +15,7 @@
 
 /* We pause for PAUSE_MS after each packet, or until its reply arrives. A burst could overflow a
  * queue along the path, and the test would report packet loss that it had caused itself. */
-enum { FLIGHTS = 512, PAUSE_MS = 2, WAIT_MS = 2000, DISCARD_PORT = 9 };
+enum { FLIGHTS = 512, PAUSE_MS = 2, WAIT_MS = 2000 };
 
 /* A packet that is awaiting its reply. Each has its own socket. */
 struct flight {

@@ -4,12 +4,9 @@
  * trace has something to follow. */
 #include <errno.h>
 #include <netinet/in.h>
-#include <poll.h>
-#include <sched.h>
 #include <string.h>
 #include <strings.h>
 #include <sys/param.h>
-#include <unistd.h>
 #include <ctype.h>
 
 #include "base/arena.h"
@@ -18,8 +15,6 @@
 #include "base/text.h"
 #include "cli/cli.h"
 #include "cli/print.h"
-#include "cni-shim/netns.h"
-#include "io/trace/trace.h"
 #include "weft/containers.h"
 #include "weft/limits.h"
 
@@ -378,48 +373,15 @@ static void print_trace(const struct call *call, const Weft__Local__Trace *trace
 	show_wrapped("  ", " \\", "%s", last->next);
 }
 
-/* Enters the network namespace of the pod with this address. Fails if the pod is on another node,
- * or if we lack the privilege. */
-static bool enter_pod(const struct call *call, const char *address)
-{
-	const Weft__Local__Status *status = client_ask_status(call, WITH_PODS);
-	char why[NETNS_WHY_SIZE];
-	int found = -1, fd;
-
-	for (size_t i = 0; i < status->n_pods; i++)
-		if (strcmp(status->pods[i]->ip, address) == 0 ||
-		    strcmp(status->pods[i]->ip6, address) == 0)
-			found = doctor_find_netns(status->pods[i]->netns);
-	return found >= 0 &&
-	       netns_open(arena_printf(call->arena, "/proc/self/fd/%d", found), &fd, why) == 0 &&
-	       setns(fd, CLONE_NEWNET) == 0;
-}
-
-/* Forks a child that keeps sending probes from the pod. The child stops when this process exits and
- * so closes the pipe between them. */
+/* The packets stop when this process exits. */
 static bool send_as_pod(const struct call *call, const Weft__Local__Explanation *ends,
 			struct port port)
 {
 	struct flow flow = { .protocol = port.protocol, .port = port.number };
-	int alive[2];
-	pid_t child;
 
-	/* To send as the pod, we must be able to bind to its address, which a trial probe checks.
-	 * The namespace lacks that address if the pod is a virtual machine, or if the pod's
-	 * recorded namespace path now refers to a different namespace. */
-	if (!doctor_parse_ip(ends->from->address, &flow.from) ||
-	    !doctor_parse_ip(ends->to->address, &flow.to) ||
-	    !enter_pod(call, ends->from->address) ||
-	    send_probe(&(struct flow){ flow.from, flow.from }, 0, NULL) == -EADDRNOTAVAIL ||
-	    pipe(alive) < 0)
-		return false;
-	child = fork();
-	if (child != 0)
-		return child > 0;
-	close(alive[1]);
-	while (poll(&(struct pollfd){ alive[0], POLLIN }, 1, SEND_PROBE_MS) == 0)
-		(void)send_probe(&flow, 0, NULL);
-	_exit(EXIT_OK);
+	return ends->from->type != END_NODE && doctor_parse_ip(ends->from->address, &flow.from) &&
+	       doctor_parse_ip(ends->to->address, &flow.to) &&
+	       attempts_send(call, client_ask_status(call, WITH_PODS), &flow, NULL) >= 0;
 }
 
 /* Arranges for the pod, or failing that its node, to send probes. Returns false if neither can. */

@@ -135,6 +135,8 @@ void dispatch_local_request(struct core *core, const struct request *request)
 		return explain_requested(&core->diag, request);
 	case REQUEST_TRACE:
 		return trace_requested(&core->diag, request);
+	case REQUEST_ATTEMPT:
+		return promises_requested(&core->diag, request);
 	case REQUEST_QUERY:
 		return query_requested(&core->diag, request);
 	case REQUEST_ROTATE:

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checks that Docker and podman have Weft's network, and that names resolve. */
+/* Checks that Docker and podman have Weft's network, and that the host resolves its names. */
 #include <errno.h>
 #include <netdb.h>
 #include <poll.h>
-#include <resolv.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -96,24 +95,6 @@ const char *check_runtimes(struct doctor_ctx *ctx)
 	return "Docker and podman, where in use, have the network 'weft'";
 }
 
-/* Sends a real query to weft-dns, the node's DNS server for container names. This also tests the
- * name table and the nftables rules that the agent sets up for it. */
-static bool weft_dns_knows(const char *name, int type)
-{
-	struct __res_state resolver = { 0 };
-	uint8_t reply[NS_PACKETSZ];
-	int len;
-
-	if (res_ninit(&resolver) < 0)
-		return false;
-	resolver.nsaddr_list[0] =
-		(struct sockaddr_in){ AF_INET, htons(NS_DEFAULTPORT), { htonl(WEFT_DNS_HOST) } };
-	resolver.nscount = resolver.retry = 1;
-	len = res_nquery(&resolver, name, ns_c_in, type, reply, sizeof(reply));
-	res_nclose(&resolver);
-	return len > 0;
-}
-
 static bool host_resolves(const char *name)
 {
 	struct addrinfo *found;
@@ -132,13 +113,7 @@ const char *check_names(struct doctor_ctx *ctx)
 		return "WEFT_NAMES is off";
 	if (ctx->status->blocks_own == 0)
 		return doctor_unseen(ctx, "this node has no address in the range yet");
-	if (!weft_dns_knows(name, ctx->status->ipv6_only ? ns_t_aaaa : ns_t_a))
-		*doctor_add(ctx) = (struct finding){
-			.code = FAULT_NAMES,
-			.fact = FMT("weft-dns does not answer for %s", name),
-			.command = "systemctl restart weft-dns",
-		};
-	else if (access("/run/systemd/resolve/stub-resolv.conf", F_OK) == 0 && !host_resolves(name))
+	if (access("/run/systemd/resolve/stub-resolv.conf", F_OK) == 0 && !host_resolves(name))
 		*doctor_add(ctx) = (struct finding){
 			.level = FINDING_NOTE,
 			.fact = "systemd-resolved does not forward .weft queries to Weft",
@@ -146,5 +121,5 @@ const char *check_names(struct doctor_ctx *ctx)
 				  "cannot",
 			.command = "systemctl restart systemd-resolved weft-resolved",
 		};
-	return FMT("weft-dns answers for %s", name);
+	return "systemd-resolved, where in use, knows the names of Weft";
 }

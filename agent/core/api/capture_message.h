@@ -11,6 +11,8 @@
 
 enum { CAPTURE_NAME_MAX = 64, CAPTURE_RULE_MAX = 120, CAPTURE_TEXT_MAX = 250 };
 
+enum { DISCARD_PORT = 9 }; /* Weft's test packets go there, because no server listens on it */
+
 enum packet_verdict {
 	PACKET_IS_UNSEEN,
 	PACKET_IS_SEEN,  /* the packet entered netfilter, but its fate is not known yet */
@@ -43,6 +45,8 @@ struct packet_trace {
 	bool rule_is_partial; /* the text in `rule` does not show the whole rule */
 	bool tests_port;      /* the rule has a condition on the destination port */
 	bool excludes_port;   /* the port condition is negated */
+	/* The rule, or a jump on the way to it, may have a condition on the source address. */
+	bool tests_source;
 };
 
 enum route_lookup_state {

@@ -150,6 +150,7 @@ enum request_type {
 	REQUEST_OVERVIEW, /* the cluster's state for the web page, from the last query's answers */
 	REQUEST_EXPLAIN,
 	REQUEST_TRACE,
+	REQUEST_ATTEMPT, /* has only `trace.flow` */
 	REQUEST_QUERY,
 	REQUEST_ROTATE, /* replaces the WireGuard key; answered once the peers have the new key */
 };

@@ -7,8 +7,10 @@
 #include "core/diag/private.h"
 
 #include "base/text.h"
+#include "weft/net.h"
 
-#define REDIRECTED "gets another destination from a NAT rule"
+#define REDIRECTED      "gets another destination from a NAT rule"
+#define STUCK_IN_TUNNEL "enters the tunnel, but no tunnel packet leaves"
 
 struct reading {
 	struct diag_ctx *ctx;
@@ -42,13 +44,6 @@ static bool is_flood(const struct packet_trace *seen)
 		strcmp(seen->chain, "front_admit") == 0);
 }
 
-/* A blocklist tests the source: in a way that we can print or not, or before a jump. */
-static bool may_be_ban(const struct packet_trace *seen)
-{
-	return seen->handle && (strstr(seen->rule, "saddr") || seen->rule_is_partial ||
-				strcmp(seen->chain, seen->base_chain) != 0);
-}
-
 /* Any local user may read the status, so the rule's text stays out of it. */
 static bool blame_drop(struct reading *q, const struct packet_trace *seen)
 {
@@ -56,9 +51,11 @@ static bool blame_drop(struct reading *q, const struct packet_trace *seen)
 	const char *rule = seen->handle ? out_text(out, "the rule with handle %llu in",
 						   (unsigned long long)seen->handle)
 					: "the policy of";
+	bool is_ours = strcmp(seen->table, "weft") == 0;
+	bool may_be_ban = q->journey->is_of_stranger && seen->handle && seen->tests_source;
 
-	if (is_policy(seen) || is_flood(seen) ||
-	    (q->journey->is_of_stranger && strcmp(seen->table, "weft") != 0 && may_be_ban(seen)))
+	/* Our own rules close up against a node that is absent. */
+	if (is_policy(seen) || is_flood(seen) || (is_ours ? q->journey->lacks_peer : may_be_ban))
 		return conclude(q, BLAME_NOBODY, "");
 	return conclude(q, BLAME_NODE,
 			out_text(out, "is dropped by %s chain %s %s %s", rule, seen->family,
@@ -84,7 +81,7 @@ static bool blame_gap(struct reading *q)
 
 	if (sent->tunnel.verdict != PACKET_IS_LEFT && trace_hint_device(sent->packet.out)) {
 		q->which = SENDER;
-		return conclude(q, BLAME_NODE, "enters the tunnel, but no tunnel packet leaves");
+		return conclude(q, BLAME_NODE, STUCK_IN_TUNNEL);
 	}
 	if (!q->facts->had_time)
 		return conclude(q, BLAME_UNKNOWN, "");
@@ -95,15 +92,17 @@ static bool blame_gap(struct reading *q)
 
 static bool blame_absence(struct reading *q, const struct capture_message *news)
 {
-	if (news->lossy || (q->which == SENDER && !q->facts->answer))
+	if (news->lossy || (q->which == RECEIVER && q->journey->lacks_peer))
 		return conclude(q, BLAME_UNKNOWN, "");
 	if (q->which == RECEIVER)
 		return blame_gap(q);
-	if (q->journey->starts_at_pod && news->back.has_filter)
+	/* A real client may have given up, but a server must answer and the doctor keeps sending. */
+	if (q->journey->starts_at_pod && news->back.has_filter &&
+	    (q->facts->answer || q->facts->is_urged))
 		return conclude(q, BLAME_NODE,
 				out_text(q->ctx->out, "never comes, and %s has a tc filter",
 					 news->back.device));
-	return conclude(q, BLAME_SILENCE, "");
+	return conclude(q, q->facts->answer ? BLAME_SILENCE : BLAME_UNKNOWN, "");
 }
 
 static bool is_veth(const char *device)
@@ -133,11 +132,21 @@ static bool blame_straying(struct reading *q, const struct packet_trace *seen, b
 	if (is_last && journey->is_masqueraded && is_on_course &&
 	    ip_eq(&seen->last.from, &seen->first.from))
 		return conclude(q, BLAME_NODE,
-				"leaves without being masqueraded: look for a foreign mark");
+				"misses its NAT rule: look for a foreign mark or 'notrack'");
 	if (!is_local && !is_on_course)
 		return conclude(q, BLAME_NODE,
 				out_text(out, "is routed to the wrong interface, %s", seen->out));
 	return false;
+}
+
+/* WireGuard sends nothing without its peer, but VXLAN does. A capture knows the tunnel packet by the
+ * addresses with which the inner one came. */
+static bool should_see_tunnel(const struct capture_message *news)
+{
+	const struct packet_trace *seen = &news->packet;
+
+	return strcmp(seen->out, WEFT_TUNNEL_NAME) == 0 && news->onward.remote.len > 0 &&
+	       ip_eq(&seen->first.from, &seen->last.from) && ip_eq(&seen->first.to, &seen->last.to);
 }
 
 /* Returns false if the packet has passed this node. */
@@ -146,6 +155,8 @@ static bool blame_side(struct reading *q, bool is_last)
 	const struct capture_message *news = &q->facts->sides[q->which].news;
 	const struct packet_trace *seen = &news->packet;
 
+	if (news->step == CAPTURE_UNKNOWN && q->journey->lacks_peer)
+		return false; /* the cause may be on our side all the same */
 	if (news->step != CAPTURE_ENDED)
 		return conclude(q, BLAME_UNKNOWN, "");
 	if (seen->is_reset && q->which == SENDER && *seen->in)
@@ -165,6 +176,9 @@ static bool blame_side(struct reading *q, bool is_last)
 		return blame_vanishing(q, news);
 	if (blame_straying(q, seen, is_last))
 		return true;
+	if (!is_last && q->journey->lacks_peer && should_see_tunnel(news) &&
+	    news->tunnel.verdict != PACKET_IS_LEFT)
+		return conclude(q, BLAME_NODE, STUCK_IN_TUNNEL);
 	if (is_last && q->facts->answer && news->onward.has_filter)
 		return conclude(q, BLAME_NODE,
 				out_text(q->ctx->out, "gets as far as %s, which has a tc filter",

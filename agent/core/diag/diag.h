@@ -36,6 +36,7 @@ void explain_client_gone(struct diag_ctx *ctx, uint32_t client);
 /* ---- promises.c: noticing that real connections fail */
 
 void promises_sampled(struct diag_ctx *ctx, size_t n, const struct attempt *attempts);
+void promises_requested(struct diag_ctx *ctx, const struct request *request);
 
 /* ---- query.c: questions to all nodes */
 

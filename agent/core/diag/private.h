@@ -312,6 +312,7 @@ struct trace_facts {
 	struct flow flow;
 	bool sent;            /* an agent generates the packets, rather than only watching */
 	bool answer;          /* `flow` is reversed, to trace the reply packets */
+	bool is_urged;        /* the doctor keeps sending such packets, and waits for the result */
 	uint16_t public_port; /* the one that a visitor has dialled, if that is known */
 	/* If the trace's test packets are sent from a node's address in place of one of its pods,
 	 * this is the address of that pod. Otherwise it is empty. */
@@ -343,6 +344,7 @@ struct journey {
 	bool starts_at_pod, ends_at_pod, may_end_at_host;
 	bool is_of_stranger, is_masqueraded;
 	bool may_be_anothers; /* the capture cannot tell it from packets for other pods */
+	bool lacks_peer;      /* the other node does not answer, so only our half can be watched */
 };
 
 enum blame_kind {

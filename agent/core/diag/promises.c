@@ -56,6 +56,7 @@ struct suspect {
 	struct blame last;   /* of the latest trace that came to an end */
 	bool is_confirmed;   /* the trace before it agrees */
 	char advice[HINT_MAX];
+	uint32_t doctor; /* the client that waits for the verdict, or 0 */
 };
 
 struct suspects {
@@ -67,12 +68,23 @@ struct suspects {
 
 /* ---- which promise an attempt tests */
 
+static bool is_listed(struct prefix_list list, const struct ip *ip)
+{
+	for (size_t i = 0; i < list.n; i++)
+		if (ip_prefix_has(list.items[i], ip))
+			return true;
+	return false;
+}
+
 static bool find_target(struct diag_ctx *ctx, struct errand *errand)
 {
 	const struct want_front *front = &ctx->access->want.front;
 	struct flow *flow = &errand->flow;
 	struct ip dialled = flow->to;
 
+	/* These visitors get another address on purpose, so no trace can follow them. */
+	if (is_listed(front->inside, &flow->from) || is_listed(front->hosts, &flow->from))
+		return false;
 	for (size_t i = 0; i < front->n_open; i++) {
 		struct port_range ports = front->open[i].ports;
 		struct address_list targets = front->open[i].publication->chosen;
@@ -123,16 +135,29 @@ static const struct uid *find_promise(struct diag_ctx *ctx, const struct attempt
 	return gateway;
 }
 
-/* Status has better words for a broken path, or for a cause that this node has found. */
+static bool leaves_weft(const struct errand *errand)
+{
+	return errand->promise == PROMISE_ROUTE || errand->promise == PROMISE_EXIT;
+}
+
+static bool lacks_peer(const struct diag_ctx *ctx, const struct errand *errand)
+{
+	const struct path_verdict *path = verdict_find(ctx->route, &errand->far_node);
+
+	return !uid_eq(&errand->far_node, &ctx->settings->uid) &&
+	       ((path && path->state == PATH_SILENT) ||
+		suspicions_presence(ctx->member, &errand->far_node) != LIVENESS_ALIVE);
+}
+
+/* Status has better words for a broken path, a missing gateway, or a cause that this node has
+ * found. */
 static bool is_explained(const struct diag_ctx *ctx, const struct errand *errand)
 {
 	const struct path_verdict *path = verdict_find(ctx->route, &errand->far_node);
 
 	if (fault_row(ctx->route->faults.cause.cause)->level == IS_CAUSE)
 		return true;
-	return !uid_eq(&errand->far_node, &ctx->settings->uid) &&
-	       ((path && path->state > PATH_REACHABLE) ||
-		suspicions_presence(ctx->member, &errand->far_node) != LIVENESS_ALIVE);
+	return lacks_peer(ctx, errand) ? leaves_weft(errand) : path && path->state > PATH_REACHABLE;
 }
 
 /* ---- the list of suspects */
@@ -179,6 +204,7 @@ static struct suspect *add_suspect(struct diag_ctx *ctx, const struct errand *er
 
 static void remove_suspect(struct diag_ctx *ctx, struct suspect *suspect)
 {
+	answer_done(ctx->node, suspect->doctor);
 	*suspect = ctx->suspects->items[--ctx->suspects->n];
 }
 
@@ -188,7 +214,7 @@ static void note_attempt(struct diag_ctx *ctx, const struct attempt *attempt)
 	const struct uid *far_node = find_promise(ctx, attempt, &errand);
 	struct suspect *suspect = far_node ? find_suspect(ctx->suspects, &errand) : NULL;
 
-	if (!far_node)
+	if (!far_node || attempt->flow.port == DISCARD_PORT || (suspect && suspect->doctor))
 		return;
 	errand.far_node = *far_node;
 	if (attempt->is_answered && suspect)
@@ -292,6 +318,27 @@ void promises_sampled(struct diag_ctx *ctx, size_t n, const struct attempt *atte
 	tell_status(ctx);
 }
 
+/* The doctor's attempt is a suspect at once, and for as long as it takes to read its traces. */
+void promises_requested(struct diag_ctx *ctx, const struct request *request)
+{
+	struct attempt attempt = { 0 };
+	struct suspect *suspect = NULL;
+	const struct uid *far_node;
+	struct errand errand;
+
+	if (!explain_find_flow(ctx, request->client, &request->trace.flow, &attempt.flow))
+		return;
+	far_node = attempt.flow.to.len == 4 ? find_promise(ctx, &attempt, &errand) : NULL;
+	if (far_node) {
+		errand.far_node = *far_node;
+		suspect = find_suspect(ctx->suspects, &errand) ?: add_suspect(ctx, &errand);
+	}
+	if (!suspect || suspect->doctor)
+		return answer_done(ctx->node, request->client);
+	*suspect = (struct suspect){ errand, instant_add_ms(ctx->out->now, -FAILS_FOR_MS),
+				     ctx->out->now, .doctor = request->client };
+}
+
 /* ---- tracing */
 
 /* The answer of weft-dns has its own address and port until the end of its way. */
@@ -311,22 +358,26 @@ static struct journey journey_of(const struct diag_ctx *ctx, const struct suspec
 	enum promise promise = suspect->errand.promise;
 	bool from_pod = promise != PROMISE_PORT && promise != PROMISE_OUTSIDE_NAMES;
 	bool to_pod = promise == PROMISE_PODS || promise == PROMISE_PORT;
+	struct journey journey = { .may_end_at_host = promise == PROMISE_OUTSIDE_NAMES,
+				   .lacks_peer = lacks_peer(ctx, &suspect->errand) };
 
-	if (suspect->follows_answer)
-		return (struct journey){ suspect->errand.flow.from, .starts_at_pod = to_pod,
-					 .ends_at_pod = from_pod,
-					 .may_end_at_host = promise == PROMISE_OUTSIDE_NAMES,
-					 .may_be_anothers = !to_pod };
-	if (promise == PROMISE_NAMES)
-		return (struct journey){ ip_from4(blocks_overlay_ip(&ctx->ipam->blocks)),
-					 .may_end_at_host = true };
-	return (struct journey){ suspect->errand.flow.to,
-				 .ends_at_pod = to_pod,
-				 .may_end_at_host = promise == PROMISE_OUTSIDE_NAMES,
-				 .is_masqueraded = from_pod && !to_pod &&
-						   ctx->settings->unmasqueraded.n == 0,
-				 .is_of_stranger = promise == PROMISE_PORT,
-				 .may_be_anothers = promise == PROMISE_PORT };
+	if (suspect->follows_answer) {
+		journey.to = suspect->errand.flow.from;
+		journey.starts_at_pod = to_pod;
+		journey.ends_at_pod = from_pod;
+		journey.is_masqueraded = promise == PROMISE_NAMES;
+		journey.may_be_anothers = !to_pod;
+	} else if (promise == PROMISE_NAMES) {
+		journey.to = ip_from4(blocks_overlay_ip(&ctx->ipam->blocks));
+		journey.starts_at_pod = journey.may_end_at_host = true;
+	} else {
+		journey.to = suspect->errand.flow.to;
+		journey.starts_at_pod = from_pod;
+		journey.ends_at_pod = to_pod;
+		journey.is_masqueraded = from_pod && !to_pod && ctx->settings->unmasqueraded.n == 0;
+		journey.is_of_stranger = journey.may_be_anothers = promise == PROMISE_PORT;
+	}
+	return journey;
 }
 
 static int64_t pause_after(struct diag_ctx *ctx, const struct suspect *suspect)
@@ -355,6 +406,24 @@ static void keep_advice(struct diag_ctx *ctx, const struct trace_facts *facts,
 	suspect->advice[len] = '\0';
 }
 
+/* Nothing beyond the last hop can be expected to answer the doctor. */
+static bool awaits_answer(const struct suspect *suspect)
+{
+	return !suspect->doctor || !leaves_weft(&suspect->errand);
+}
+
+/* Only a fault needs a second trace, and only a fault stays. */
+static void tell_doctor(struct diag_ctx *ctx, struct suspect *suspect, enum blame_kind kind)
+{
+	if (is_broken(suspect)) {
+		answer_done(ctx->node, suspect->doctor);
+		suspect->doctor = 0;
+	} else if (kind != BLAME_NODE && (kind != BLAME_ARRIVES || !suspect->follows_answer)) {
+		remove_suspect(ctx, suspect);
+		tell_status(ctx);
+	}
+}
+
 void promises_traced(struct diag_ctx *ctx, const struct trace_facts *facts)
 {
 	struct suspect *suspect = find_suspect(ctx->suspects, &ctx->suspects->traced);
@@ -369,9 +438,11 @@ void promises_traced(struct diag_ctx *ctx, const struct trace_facts *facts)
 		suspect->n_in_vain = 0;
 	else if (suspect->n_in_vain <= 2 * RETRY_DOUBLINGS)
 		suspect->n_in_vain++;
-	if (blame.kind == BLAME_ARRIVES && !facts->answer) {
+	if (blame.kind == BLAME_ARRIVES && !facts->answer && awaits_answer(suspect)) {
 		suspect->follows_answer = true;
-	} else if (blame.kind != BLAME_UNKNOWN) {
+	} else if (blame.kind == BLAME_UNKNOWN) {
+		suspect->follows_answer &= !journey.lacks_peer; /* no answer may ever come */
+	} else {
 		suspect->follows_answer = false;
 		suspect->is_confirmed = blame.kind == suspect->last.kind &&
 					uid_eq(&blame.node, &suspect->last.node);
@@ -381,6 +452,8 @@ void promises_traced(struct diag_ctx *ctx, const struct trace_facts *facts)
 		tell_status(ctx);
 	}
 	suspect->due = instant_add_ms(ctx->out->now, pause_after(ctx, suspect));
+	if (suspect->doctor)
+		tell_doctor(ctx, suspect, blame.kind);
 }
 
 /* A fault comes first, and then what is nearest to becoming one. */
@@ -403,6 +476,9 @@ static struct suspect *choose_suspect(struct diag_ctx *ctx)
 {
 	struct suspect *best = NULL;
 
+	for (size_t i = 0; i < ctx->suspects->n; i++)
+		if (ctx->suspects->items[i].doctor)
+			return &ctx->suspects->items[i];
 	for (size_t i = 0; i < ctx->suspects->n; i++) {
 		struct suspect *suspect = &ctx->suspects->items[i];
 
@@ -427,14 +503,16 @@ void promises_run(struct diag_ctx *ctx)
 		tell_status(ctx);
 	suspect = trace_is_idle(ctx) ? choose_suspect(ctx) : NULL;
 	if (!suspect ||
-	    !ratelimit_admit(&all->traces, rate_every_ms(CAPTURE_INTERVAL_MS, TRACE_BURST),
-			     ctx->out->now))
+	    (!suspect->doctor &&
+	     !ratelimit_admit(&all->traces, rate_every_ms(CAPTURE_INTERVAL_MS, TRACE_BURST),
+			      ctx->out->now)))
 		return;
 	all->traced = suspect->errand;
 	suspect->traced_at = ctx->out->now;
 	trace_attempt(ctx,
 		      &(struct trace_facts){ flow_to_trace(ctx, suspect),
 					     .answer = suspect->follows_answer,
+					     .is_urged = suspect->doctor != 0,
 					     .public_port = all->traced.public_port },
 		      suspect->follows_answer ? far : near, suspect->follows_answer ? near : far);
 }

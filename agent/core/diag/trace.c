@@ -424,6 +424,13 @@ static bool is_capturing(const struct trace_side sides[static TRACE_SIDES])
 	return sides[SENDER].news.step == CAPTURE_RUNS || sides[RECEIVER].news.step == CAPTURE_RUNS;
 }
 
+static int64_t patience_of(const struct trace *trace)
+{
+	if (trace->purpose == FOR_OPERATOR)
+		return trace->facts.answer ? TRACE_ANSWER_MS : TRACE_WAIT_MS;
+	return trace->facts.is_urged ? TRACE_ANSWER_MS : TRACE_PROBE_WAIT_MS;
+}
+
 void trace_run(struct diag_ctx *ctx)
 {
 	struct trace *trace = ctx->trace;
@@ -440,10 +447,7 @@ void trace_run(struct diag_ctx *ctx)
 	if (trace->phase == PHASE_RECEIVER && begin_side(ctx, &sides[RECEIVER]))
 		move_trace(ctx, PHASE_SENDER, TRACE_ASK_MS);
 	if (trace->phase == PHASE_SENDER && begin_side(ctx, &sides[SENDER]))
-		move_trace(ctx, PHASE_WAITING,
-			   trace->purpose != FOR_OPERATOR ? TRACE_PROBE_WAIT_MS
-			   : trace->facts.answer          ? TRACE_ANSWER_MS
-							  : TRACE_WAIT_MS);
+		move_trace(ctx, PHASE_WAITING, patience_of(trace));
 	if (trace->phase == PHASE_WAITING &&
 	    (has_seen_enough(ctx) || gives_way(trace) || instant_reached(now, trace->until))) {
 		trace->facts.had_time =

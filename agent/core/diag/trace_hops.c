@@ -198,7 +198,6 @@ static bool may_be_deleted(const struct packet_trace *seen)
  * path between two nodes. */
 static bool has_reached_host(const struct hop_builder *t, const struct packet_trace *seen)
 {
-	enum { DISCARD_PORT = 9 };
 	const struct flow *flow = &t->facts->flow;
 
 	if (seen->verdict != PACKET_IS_DROPPED || strcmp(seen->chain, "overlay_to_host") != 0)
@@ -886,6 +885,7 @@ Weft__Local__Trace *trace_hops_report(struct diag_ctx *ctx, const struct trace_f
 		report_size(&t);
 	report->is_reset = facts->answer && (facts->sides[SENDER].news.packet.is_reset ||
 					     facts->sides[RECEIVER].news.packet.is_reset);
+	report->was_sent = facts->sides[SENDER].news.packet.verdict == PACKET_IS_LEFT;
 	report_waiting(&t);
 	report_closed_host(&t);
 	report_confinement(&t);

@@ -388,6 +388,7 @@ static void decode_rule(void *arg, const struct nlmsghdr *message)
 	trace_print_rule(seen, nft_attr(message, NFTA_RULE_EXPRESSIONS),
 			 followed->last.data[0] >> 4 == 6);
 	firewall_rule_comment(message, seen->comment, sizeof(seen->comment));
+	seen->tests_source |= seen->rule_is_partial || strstr(seen->rule, "saddr");
 }
 
 static void ask_for_rule(struct netlink *nl, const struct report *report,
@@ -397,7 +398,7 @@ static void ask_for_rule(struct netlink *nl, const struct report *report,
 	struct nlmsghdr *request = nft_request_in(
 		buffer, NFT_MSG_GETRULE, nft_family(report->message), report->table, report->chain);
 
-	attr_put_be64(request, NFTA_RULE_HANDLE, followed->packet_trace.handle);
+	attr_put_be64(request, NFTA_RULE_HANDLE, attr_be64(report->at[NFTA_TRACE_RULE_HANDLE], 0));
 	(void)netlink_ask(nl, request, decode_rule, followed, &(struct err){ 0 });
 }
 
@@ -447,6 +448,21 @@ static void note_chain(const struct report *report, struct nftrace_followed *fol
 		  sizeof(target));
 	if (strncmp(target, "ufw", 3) == 0 && strstr(target, "-user-"))
 		seen->met_ufw = true;
+}
+
+/* A blocklist may test the source in one rule, and drop in another chain. */
+static void note_jump(struct nftrace *capture, const struct report *report,
+		      struct nftrace_followed *followed)
+{
+	struct nftrace_followed jump = { .last = followed->last };
+
+	if (report->at[NFTA_TRACE_NETWORK_HEADER])
+		followed->packet_trace.tests_source = false; /* a new base chain begins */
+	if (!is_rule(report) || nft_is_ours(report->message) ||
+	    !netlink_attr_in(report->at[NFTA_TRACE_VERDICT], NFTA_VERDICT_CHAIN))
+		return;
+	ask_for_rule(&capture->nl, report, &jump);
+	followed->packet_trace.tests_source |= jump.packet_trace.tests_source;
 }
 
 /* A packet that has arrived is routed once, and has an output device from then on. One from the
@@ -515,6 +531,7 @@ static void decode_report(struct nftrace *capture, const struct nlmsghdr *messag
 		return;
 	read_header(&report, &followed->last);
 	note_chain(&report, followed);
+	note_jump(capture, &report, followed);
 	note_firewall_mark(&report, followed);
 	if (role == NFT_CAPTURE_SPOILT && is_rule(&report) && followed == &capture->packet) {
 		*followed = (struct nftrace_followed){ .id = id }; /* no later chain takes it up */

@@ -311,11 +311,11 @@ static void add_verdict(struct printer *w, const char *verdict)
 	append_text(w, "%s", verdict);
 }
 
-static bool is_drop(const struct nlattr *data)
+static bool is_verdict(const struct nlattr *data, int32_t code)
 {
 	const struct nlattr *verdict = netlink_attr_in(data, NFTA_DATA_VERDICT);
 
-	return attr_be32(netlink_attr_in(verdict, NFTA_VERDICT_CODE), NF_ACCEPT) == NF_DROP;
+	return attr_be32(netlink_attr_in(verdict, NFTA_VERDICT_CODE), NF_ACCEPT) == (uint32_t)code;
 }
 
 static void format_expression(struct printer *w, const char *name, const struct nlattr *const *at)
@@ -351,8 +351,12 @@ static void format_expression(struct printer *w, const char *name, const struct 
 		add_verdict(w, target.name);
 	} else if (strcmp(name, "reject") == 0) {
 		add_verdict(w, "reject");
-	} else if (strcmp(name, "immediate") == 0 && is_drop(at[NFTA_IMMEDIATE_DATA])) {
+	} else if (strcmp(name, "immediate") == 0 && is_verdict(at[NFTA_IMMEDIATE_DATA], NF_DROP)) {
 		add_verdict(w, "drop");
+	} else if (strcmp(name, "immediate") == 0 &&
+		   (is_verdict(at[NFTA_IMMEDIATE_DATA], NFT_JUMP) ||
+		    is_verdict(at[NFTA_IMMEDIATE_DATA], NFT_GOTO))) {
+		add_verdict(w, "jump");
 	} else if (strcmp(name, "counter") != 0 && strcmp(name, "log") != 0) {
 		add_unknown(w);
 	}

@@ -478,6 +478,14 @@ static int decode_trace(struct decoding *d, const Weft__Local__TraceAsk *from)
 	return pass_on(d, (struct request){ REQUEST_TRACE, .trace = trace });
 }
 
+static int decode_attempt(struct decoding *d, const Weft__Local__FlowAsk *from)
+{
+	struct request request = { REQUEST_ATTEMPT };
+	const char *why_not = decode_flow(from, d->arena, &request.trace.flow);
+
+	return why_not ? reject(d, why_not, "") : pass_on(d, request);
+}
+
 SAME_NUMBER(QUERY_OF_STATE, WEFT__LOCAL__QUERY_ASK__TOPIC__STATE);
 SAME_NUMBER(QUERY_OF_EVENTS, WEFT__LOCAL__QUERY_ASK__TOPIC__EVENTS);
 SAME_NUMBER(QUERY_OF_CLIENTS, WEFT__LOCAL__QUERY_ASK__TOPIC__CLIENTS);
@@ -538,6 +546,8 @@ static int decode_from_root(struct decoding *d, const Weft__Local__Request *from
 		return decode_explain(d, from->explain);
 	case WEFT__LOCAL__REQUEST__WHAT_TRACE:
 		return decode_trace(d, from->trace);
+	case WEFT__LOCAL__REQUEST__WHAT_ATTEMPT:
+		return decode_attempt(d, from->attempt);
 	case WEFT__LOCAL__REQUEST__WHAT_QUERY:
 		return decode_query(d, from->query);
 	case WEFT__LOCAL__REQUEST__WHAT_COMMAND:

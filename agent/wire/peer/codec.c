@@ -587,6 +587,7 @@ static const struct pb_field packet_trace_fields[] = {
 	{ FIELD(PACKET_TRACE, rule_is_partial, rule_is_partial), PB_BOOL },
 	{ FIELD(PACKET_TRACE, tests_port, tests_port), PB_BOOL },
 	{ FIELD(PACKET_TRACE, excludes_port, excludes_port), PB_BOOL },
+	{ FIELD(PACKET_TRACE, tests_source, tests_source), PB_BOOL },
 	{ FIELD(PACKET_TRACE, is_reset, is_reset), PB_BOOL },
 };
 static const struct pb_table packet_trace_table = { &weft__peer__packet_trace__descriptor,

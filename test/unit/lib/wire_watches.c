@@ -31,6 +31,7 @@ static void random_sighting(struct prng *prng, struct packet_trace *seen)
 	seen->rule_is_partial = random_bool(prng);
 	seen->tests_port = random_bool(prng);
 	seen->excludes_port = random_bool(prng);
+	seen->tests_source = !seen->excludes_port;
 }
 
 static void random_route_lookup(struct prng *prng, struct route_lookup *route_lookup)
@@ -85,7 +86,7 @@ static bool same_sighting(const struct packet_trace *a, const struct packet_trac
 	       a->by_policy == b->by_policy && strcmp(a->rule, b->rule) == 0 &&
 	       strcmp(a->base_chain, b->base_chain) == 0 && a->met_ufw == b->met_ufw &&
 	       a->rule_is_partial == b->rule_is_partial && a->tests_port == b->tests_port &&
-	       a->excludes_port == b->excludes_port;
+	       a->excludes_port == b->excludes_port && a->tests_source == b->tests_source;
 }
 
 static bool same_route_lookup(const struct route_lookup *a, const struct route_lookup *b)

@@ -40,6 +40,13 @@ ROWS = {
                         rule("nat", "prerouting", -150, "tcp dport 80 redirect to 8000")),
     "port_answers": ("n2", "breaks-port",
                      rule("filter", "postrouting", 300, "ip saddr {web} tcp sport 8080 drop")),
+    "dns_answers": ("n1", "breaks-outside-names",
+                    rule("filter", "input", 100, "udp sport 53 drop")),
+    "own_dns_answers": ("n2", "breaks-names",
+                        rule("filter", "postrouting", 300, "udp sport 53 oifname {veth} drop")),
+    "all_visitors": ("n1", "breaks-port", (
+        "nft 'table ip other {{ chain shut {{ drop; }}; chain c {{ type filter hook prerouting "
+        "priority -500; tcp dport 80 jump shut; }}; }}'", "nft delete table ip other")),
 }
 
 
@@ -51,7 +58,7 @@ def scene():
 
 @pytest.mark.parametrize(("name", "code", "commands"), ROWS.values(), ids=ROWS)
 def test_fault_is_named_and_withdrawn(scene, name, code, commands):
-    node = next(node for node in scene.nodes if node.name == name)
+    node = scene.node(name)
     since = trial.make_change(scene, node, commands[0])
 
     def is_named():
@@ -61,6 +68,60 @@ def test_fault_is_named_and_withdrawn(scene, name, code, commands):
     wait_until(is_named, trial.MINUTE_S, "each status to name the promise and the node", poll_s=1)
     assert trial.make_change(scene, node, commands[1])
     scene.wait_well()
+
+
+def test_cause_is_found_although_the_other_node_is_cut_off(scene):
+    command = ip("rule", "pref 50 from {cloud} to {home} prohibit")[0]
+    trial.make_change(scene, scene.cloud, command)
+    status = scene.cloud.agent.wait_status(lambda status: status["code"] == "breaks-pods",
+                                           "its own fault", seconds=trial.MINUTE_S)
+    assert status["faults"][0]["node"] == "n1"
+
+
+def test_node_that_answers_probes_is_not_down(scene):
+    scene.cloud.nft("""table ip other { chain c { type filter hook postrouting priority 0
+                                                 tcp sport 6785 drop; tcp dport 6785 drop; }; }""")
+    scene.home.agent.wait_status(lambda status: status["code"] == "no-connection", "that fault",
+                                 seconds=120)
+    assert scene.home.agent.fault_codes() == ["no-connection"]
+
+
+DOCTORS = {
+    "names": ("n2", "resolve names", ROWS["ufw_takes_dns"][2]),
+    "outside_names": ("n1", "resolve outside names", ROWS["dns_answers"][2]),
+    "containers": ("n2", "reaching each other",
+                   rule("filter", "postrouting", 0, "ip saddr {app} ip daddr {db} drop")),
+    "route": ("n2", "using a route", rule("filter", "postrouting", 0, "oifname eth2 drop")),
+    "exit": ("n2", "their exit", ip("rule", "pref 50 from {web} to 192.0.0.0/9 prohibit")),
+    "port": ("n1", "n2 gets no answer from the published port 81 of n1",
+             rule("filter", "prerouting", -300, "tcp dport 81 drop")),
+}
+
+
+@pytest.fixture(scope="module")
+def idle_scene():
+    with Scene() as made:
+        made.build().witness.close()
+        yield made
+
+
+@pytest.mark.parametrize(("name", "words", "commands"), DOCTORS.values(), ids=DOCTORS)
+def test_doctor_needs_no_traffic(idle_scene, name, words, commands):
+    node = idle_scene.node(name)
+    assert trial.make_change(idle_scene, node, commands[0])
+    done = node.weftctl("doctor", check=False)
+    assert trial.make_change(idle_scene, node, commands[1])
+    assert done.returncode == 3 and words in " ".join(done.stdout.split()), done.stdout
+    node.weftctl("doctor")
+
+
+def test_publish_notices_the_providers_firewall(scene):
+    scene.cloud.nft("""table netdev provider { chain c {
+                           type filter hook ingress device eth0 priority 0
+                           tcp dport 83 drop; }; }""")
+    said = [scene.cloud.weftctl("publish", f"{port}:8080", "web", check=False).stderr
+            for port in (82, 83)]
+    assert "no answer" not in said[0] and "n2 gets no answer from the published port 83" in said[1]
 
 
 def test_silence_beyond_the_last_hop_is_a_remark(scene):

@@ -18,7 +18,8 @@ from weftbuild import caches
 INSTALLED = ("systemd-sysv", "dbus", "ifupdown", "iproute2", "iputils-ping", "nftables", "procps",
              "docker.io", "docker-cli", "docker-compose", "podman", "aardvark-dns", "python3")
 # Besides Weft's dependencies, a machine can `apt install` these.
-AVAILABLE = ("dhcpcd-base", "dnsmasq", "systemd-resolved", "ufw", "wireguard-tools", "curl", "rpm")
+AVAILABLE = ("dhcpcd-base", "dnsmasq", "systemd-resolved", "ufw", "wireguard-tools", "curl", "rpm",
+             "dhcpcd", "fail2ban", "firewalld", "network-manager", "wireguard-go")
 
 # mmdebstrap runs this last. $1 is the new root, and $WANTED a list of dependencies.
 MAKE_SOURCE = """

@@ -84,7 +84,7 @@ def main(argv):
     parser.add_argument("--neighbours", action="store_true",
                         help="also MetalLB and Istio's CNI plugin")
     parser.add_argument("--tailscale", action="store_true",
-                        help="also Tailscale, for test/bench/dataplane and test/system/lines")
+                        help="also Tailscale, as a rival and as a neighbour")
     parser.add_argument("--k3s", action="store_true", help="also k3s, for its journeys")
     options = parser.parse_args(argv)
     begun = time.monotonic()

@@ -36,7 +36,8 @@ SLOW_NEEDS = {
     "host": [("wireguard",)],
     "image": [("push registry",)],
     "install": [("deb boot tarball",)],
-    "journey": [("compose tarball",), ("podman", "test/tools/build-runtimes")],
+    "journey": [("compose tarball wireguard",), ("podman", "test/tools/build-runtimes"),
+                ("kube", "test/tools/build-kube --tailscale")],
     "kube": [KUBERNETES, ("compose wireguard", "test/tools/build-kube --k3s")],
     "leader": [("etcd",)],
     "lines": [("wireguard",)],
@@ -52,7 +53,7 @@ SLOW_NEEDS = {
 }
 # The kinds of the mark `search`, and what they need beyond that.
 SEARCHES = {
-    "soak": [],
+    "soak": [("scanner",)],
     "bench": [("vm page compose wireguard",), KUBERNETES, ("podman", "test/tools/build-runtimes"),
               ("kube", "test/tools/build-kube --tailscale")],
     "conformance": [("kube", "test/tools/build-kube --suites")],

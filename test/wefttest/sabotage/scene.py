@@ -15,26 +15,35 @@ from wefttest.layout import CONF, OUTSIDE, UNDERLAY
 from wefttest.sabotage.witness import Habit, Promise, Witness
 
 READ_SYSCTLS = "cd /proc/sys; find net/ipv4 net/netfilter -type f -perm -600 | xargs grep -s ."
+CONTAINERS = (("n1", "api", "shop"), ("n1", "cache", "shop"), ("n2", "app", "shop"),
+              ("n2", "db", "shop"), ("n2", "web", "site"))
 
 
 class Scene(contextlib.ExitStack):
+    outside_name, its_address = "example.org", OUTSIDE
+
     def build(self):
         self.cluster = self.enter_context(Cluster(2, start=False))
         self.cloud, self.home = self.nodes = self.cluster.nodes
         self.start_nodes()
+        self.outside = self.cluster.outside
         self.nas = access.add_lan(self.cluster, "home", [self.home])
-        self.pods = {name: names.add_container(node, name, network) for node, name, network in (
-            (self.cloud, "api", "shop"), (self.cloud, "cache", "shop"), (self.home, "app", "shop"),
-            (self.home, "db", "shop"), (self.home, "web", "site"))}
-        for command in (f"route add {access.LAN} via n2 --network shop",
-                        "route add default via n1 --network site",
-                        "publish 81:8080,80:8080 web --network site via n1"):
-            self.cloud.weftctl(*command.split())
+        self.pods = {name: names.add_container(self.node(node), name, network)
+                     for node, name, network in CONTAINERS}
+        self.make_promises()
         access.agree(self.home)
-        self.witness = self.enter_context(Witness())
         self.begin_habits()
         self.wait_well()
         return self
+
+    def node(self, name):
+        return next(node for node in self.nodes if node.name == name)
+
+    def make_promises(self):
+        for command in (f"route add {access.LAN} via n2 --network shop",
+                        "route add default via n1 --network site",
+                        "publish 81:8080,80:8080 web --network site via n1"):
+            self.cloud.run("weftctl", *command.split())
 
     def start_nodes(self):
         self.cloud.ip(f"route replace default via {UNDERLAY}.1")
@@ -50,16 +59,17 @@ class Scene(contextlib.ExitStack):
             node.agent.wait_fast_path()
 
     def begin_habits(self):
+        self.witness = self.enter_context(Witness())
         api, cache, app, db, web = self.pods.values()
-        outside, here, there, both = self.cluster.outside, ("n2",), ("n1",), ("n1", "n2")
+        outside, here, there, both = self.outside, ("n2",), ("n1",), ("n1", "n2")
         for place, port in ((api, 8080), (cache, 5432), (db, 5432), (web, 8080), (self.nas, 445),
                             (outside, 443)):
             self.witness.serve(place, port)
         for habit in (
                 Habit(Promise.INSIDE_NAME, app, here, "api", wanted=api.address),
                 Habit(Promise.INSIDE_NAME, api, there, "db", wanted=db.address),
-                Habit(Promise.OUTSIDE_NAME, app, here, "example.org", wanted=OUTSIDE),
-                Habit(Promise.OUTSIDE_NAME, api, there, "example.org", wanted=OUTSIDE),
+                Habit(Promise.OUTSIDE_NAME, app, here, self.outside_name, wanted=self.its_address),
+                Habit(Promise.OUTSIDE_NAME, api, there, self.outside_name, wanted=self.its_address),
                 Habit(Promise.NEIGHBOUR, app, here, db.address, 5432, "db "),
                 Habit(Promise.NEIGHBOUR, api, there, cache.address, 5432, "cache "),
                 Habit(Promise.CONTAINER, app, both, api.address, 8080, "api "),
@@ -72,9 +82,8 @@ class Scene(contextlib.ExitStack):
 
     def wait_well(self, seconds=60):
         def is_well():
-            failing = [str(habit) for habit in self.witness.habits
-                       if habit.worked_at < max(habit.failed_at, begun)]
-            codes = failing or {node.agent.status()["code"] for node in self.nodes} - {"well"}
+            codes = (self.witness.failing(begun) or
+                     {node.agent.status()["code"] for node in self.nodes} - {"well"})
             return not codes or NotYet(str(codes))
         begun = time.monotonic()
         wait_until(is_well, seconds, "each promise to hold", poll_s=0.5)

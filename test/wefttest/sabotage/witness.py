@@ -109,6 +109,11 @@ class Witness(contextlib.ExitStack):
     def failed(self, since):
         return [habit for habit in self.habits if habit.failed_at > since]
 
+    def failing(self, since):
+        """The names of the habits whose last try has failed, or came before that time."""
+        return [str(habit) for habit in self.habits
+                if habit.worked_at < max(habit.failed_at, since)]
+
     def broken(self, since):
         """The habits that have failed at each try."""
         return [habit for habit in self.failed(since) if habit.worked_at < since]

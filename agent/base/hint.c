@@ -4,20 +4,9 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
-/* Returns false if the text was truncated. */
-__attribute__((format(printf, 2, 3))) static bool put_text(char *text, const char *format, ...)
-{
-	va_list args;
-	int len;
-
-	va_start(args, format);
-	len = vsnprintf(text, HINT_TEXT_SIZE, format, args);
-	va_end(args);
-	return len < HINT_TEXT_SIZE;
-}
-
-bool hint_set(struct hint *hint, const char *command, const char *format, ...)
+void hint_set(struct hint *hint, const char *command, const char *format, ...)
 {
 	va_list args;
 
@@ -26,7 +15,9 @@ bool hint_set(struct hint *hint, const char *command, const char *format, ...)
 	va_end(args);
 	/* Omit a command that does not fit. The user will paste it into a shell, where a truncated
 	 * command could do something that we did not intend. */
-	if (!put_text(hint->command, "%s", command))
+	if (snprintf(hint->command, sizeof(hint->command), "%s", command) >= HINT_MAX)
 		hint->command[0] = '\0';
-	return put_text(hint->text, *command ? "%s: run '%s'" : "%s%s", hint->fact, command);
+	if (!*command || snprintf(hint->text, sizeof(hint->text), "%s: run '%s'", hint->fact,
+				  command) >= HINT_TEXT_SIZE)
+		memcpy(hint->text, hint->fact, sizeof(hint->text));
 }

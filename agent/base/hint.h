@@ -7,16 +7,17 @@
  */
 #include <stdbool.h>
 
+#include "base/firewall_hint.h"
+
 enum { HINT_TEXT_SIZE = 256 };
 
 /* A zeroed struct means that there is no problem. */
 struct hint {
-	char text[HINT_TEXT_SIZE]; /* the problem and the command in one sentence */
+	char text[HINT_TEXT_SIZE]; /* the problem, and the command if both fit */
 	char fact[HINT_TEXT_SIZE];
-	char command[HINT_TEXT_SIZE]; /* the command, or "" if no fix is known */
+	char command[HINT_MAX]; /* the command, or "" if no fix is known */
 };
 
-/* `format` describes the problem; `command` may be "". Returns false if the sentence was
- * truncated. */
-bool hint_set(struct hint *hint, const char *command, const char *format, ...)
+/* `format` describes the problem; `command` may be "". */
+void hint_set(struct hint *hint, const char *command, const char *format, ...)
 	__attribute__((format(printf, 3, 4)));

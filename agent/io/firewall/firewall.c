@@ -153,8 +153,7 @@ static bool find_hint(char command[static HINT_MAX], const struct ip_prefix *ran
 }
 
 /* Writes a message that says which chain drops pod traffic, with a command to fix it. `chain` is
- * NULL for iptables-legacy. If both do not fit in `hint`, we leave the chain's name out of the
- * message rather than truncate the command, which contains the name too. */
+ * NULL for iptables-legacy. */
 static void describe_drop(struct hint *hint, const struct firewall *firewall,
 			  const struct firewall_chain *chain, size_t family,
 			  const struct firewall_walk *walk)
@@ -169,16 +168,10 @@ static void describe_drop(struct hint *hint, const struct firewall *firewall,
 	else
 		snprintf(title, sizeof(title), "FORWARD of ip%stables-legacy",
 			 family == FIREWALL_V6 ? "6" : "");
-	if (fixed && (hint_set(hint, command, "chain %s drops %s", title, what) ||
-		      hint_set(hint, command, "a chain drops %s", what)))
-		return;
-	if (walk->mark)
+	if (fixed)
+		hint_set(hint, command, "chain %s drops %s", title, what);
+	else if (walk->mark)
 		hint_set(hint, "", "chain %s drops %s: accept packets to %s", title, what, range);
-	else if (chain && strcmp(chain->table, "firewalld") == 0)
-		hint_set(hint, "",
-			 "chain %s drops pods' packets: add a firewalld policy that accepts "
-			 "packets from %s; 'weftctl trace' prints the commands",
-			 title, range);
 	else
 		hint_set(hint, "",
 			 "chain %s drops pods' packets: accept packets from %s and their replies",

@@ -63,8 +63,10 @@ def tailscale(scene):
     for host in scene.nodes:
         for name in ("tailscale", "tailscaled"):
             host.put(f"{programs}/{name}", f"/usr/bin/{name}")
-        host.type(f"""systemd-run --service-type=notify tailscaled --no-logs-no-support --port=41641
-                      tailscale up --login-server=http://{ROUTER} --accept-dns=false""")
+        host.type(f"""systemd-run --unit=tailscaled --service-type=notify \\
+                          tailscaled --no-logs-no-support --port=41641
+                      tailscale up --login-server=http://{ROUTER} --accept-dns=false \\
+                          --timeout=60s""")
 
 
 def tailscale_below(scene):
@@ -92,7 +94,7 @@ def wg_quick(scene):
 # How to install it, what its owner does later, and whether promises may need a command.
 NEIGHBOURS = {
     "ufw": (typing(UFW), "ufw reload", True),
-    "tailscale": (tailscale, "tailscale down; tailscale up --timeout=30s", False),
+    "tailscale": (tailscale, "systemctl restart tailscaled", False),
     "wg_quick": (wg_quick, "systemctl try-restart wg-quick@vpn || true", False),
     "firewalld": (typing(FIREWALLD), "firewall-cmd --reload", True),
     "oracle": (typing(ORACLE), "true", True),

@@ -24,6 +24,7 @@ class Machines(Scene):
         lan.start_router()
         lan.connect_internet([])
         self.router = lan.lan
+        self.router.ip("link set lo up")
         self.router.nft(f"""flush ruleset
                             table ip nas {{ chain c {{ type filter hook forward priority 0
                                 ip saddr {LAN}.11 ip daddr {access.LAN} drop; }}; }}""")

@@ -99,8 +99,7 @@ TEST(a_policy_is_no_fault)
 	begin();
 	fail_until_traced();
 	kernel_sees(refused);
-	fail_until_traced();
-	kernel_sees(refused);
+	CHECK(!is_tracing());
 	CHECK_UINT(fault(), FAULT_NONE);
 	harness_done(&harness);
 }

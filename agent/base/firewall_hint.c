@@ -205,9 +205,11 @@ bool firewall_hint_open_port(char ret[static HINT_MAX], const struct firewall_hi
 }
 
 /* The trusted zone would open all of the host's own ports too. firewall-cmd makes one change at a
- * time. The first fails if the policy exists, as it does when the range has grown. */
+ * time. The first two may fail because they have been done before. The range joins the default zone
+ * because firewalld 2 applies no policy between two interfaces that are in no zone. */
 static void add_firewalld_policy(struct command *command)
 {
+	append_text(command, " --add-source=%s; firewall-cmd --permanent", command->net);
 	append_text(command, " --new-policy=weft; firewall-cmd --permanent");
 	append_text(command, " --policy=weft --add-ingress-zone=ANY");
 	begin_rule(command);

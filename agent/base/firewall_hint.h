@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { HINT_MAX = 400 }; /* the buffer size for a command, including the NUL */
+enum { HINT_MAX = 480 }; /* the buffer size for a command, including the NUL */
 
 /* The program that manages a chain. Docker's chains count as iptables-nft or iptables-legacy. */
 enum firewall_hint_tool {

@@ -51,7 +51,7 @@ NFT = {
     "some-ports": (own_table("ip daddr 10.0.0.1-10.255.0.0 tcp dport > 1023 accept"), None),
     "fib": (own_table("fib daddr type unicast accept"), None),
     "rate-limit": (own_table("limit rate over 1000000/second drop", "accept"), None),
-    "firewalld": (FIREWALLD, "firewalld policy"),
+    "firewalld": (FIREWALLD, "--new-policy=weft"),
     "firewalld-trusts": (FIREWALLD + "\ninsert rule inet firewalld filter_FORWARD_ZONES "
                          f"ip saddr {RANGE} goto filter_FWD_trusted", None),
 }

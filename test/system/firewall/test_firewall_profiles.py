@@ -15,7 +15,6 @@ from wefttest.install.blocks import Manual
 from wefttest.layout import OUTSIDE, TOOLS
 from wefttest.names import add_container
 from wefttest.place import PATH
-from wefttest.tracing import trace
 
 pytestmark = [pytest.mark.slow, pytest.mark.story, pytest.mark.cores(0.25)]
 
@@ -105,12 +104,10 @@ def test_pods_reach_each_other_through_both(cluster):
     assert_pods_reach_each_other(cluster)
 
 
-def test_command_from_trace_restores_the_policy(cluster):
+def test_command_from_status_restores_the_policy(cluster):
     node = cluster.nodes[1]
     node.run("sh", "-ec", "firewall-cmd --permanent --delete-policy=weft; firewall-cmd --reload")
-    wait_own_fault(node, "firewalld policy")
-    pod, other = node.pods["web"], cluster.nodes[0].pods["web"]
-    node.run("sh", "-c", trace(node, [pod.address, other.address, "80"], "dropped")["next"])
+    node.run("sh", "-c", wait_own_fault(node, "--new-policy=weft"))
     wait_no_own_fault(node)
     assert_pods_reach_each_other(cluster)
 

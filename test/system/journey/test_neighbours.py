@@ -127,6 +127,7 @@ def test_promises_hold(scene, name, order):
         install(scene)
     typed = scene.follow_status(CALM_S)
     assert may_need_command or not typed, typed
+    print(scene.home.type("ip -br addr; ip rule; nft list tables"))
     typing(later)(scene)
     assert scene.follow_status(CALM_S) == []
 

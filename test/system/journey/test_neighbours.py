@@ -41,6 +41,11 @@ FAIL2BAN = """apt install fail2ban
               systemctl restart fail2ban
               until fail2ban-client status sshd; do systemctl is-active fail2ban; done
               fail2ban-client set sshd banip 203.0.113.9"""
+# It would wait for udev, which these machines lack. Where no server answers, it makes up addresses.
+DHCPCD = """apt install dhcpcd
+            printf '%s\\n' nodev 'interface eth0' "static ip_address=$ADDRESS/24" \\
+                "static routers=$GATEWAY" "static domain_name_servers=$GATEWAY" >>/etc/dhcpcd.conf
+            systemctl restart dhcpcd"""
 NETWORK_MANAGER = """rm /etc/network/interfaces.d/eth0
                      apt install network-manager
                      nmcli connection add type ethernet ifname eth0 con-name lan ip4 $ADDRESS/24 \\
@@ -102,7 +107,7 @@ NEIGHBOURS = {
     "fail2ban": (typing(FAIL2BAN), "fail2ban-client reload", False),
     "network_manager": (typing(NETWORK_MANAGER), "systemctl restart NetworkManager", False),
     "networkd": (typing(NETWORKD_AND_RESOLVED), "systemctl restart systemd-networkd", False),
-    "dhcpcd": (typing("apt install dhcpcd"), "systemctl restart dhcpcd", False),
+    "dhcpcd": (typing(DHCPCD), "systemctl restart dhcpcd", False),
 }
 CASES = [pytest.param(name, order, marks=pytest.mark.slow if name in ("ufw", "tailscale")
                       else pytest.mark.search("variants"))
@@ -127,9 +132,9 @@ def test_promises_hold(scene, name, order):
         install(scene)
     typed = scene.follow_status(CALM_S)
     assert may_need_command or not typed, typed
-    print(scene.home.type("ip -br addr; ip rule; nft list tables"))
     typing(later)(scene)
     assert scene.follow_status(CALM_S) == []
+    assert [host.weftctl_json("status")["warnings"] for host in scene.nodes] == [[], []]
 
 
 @pytest.mark.slow

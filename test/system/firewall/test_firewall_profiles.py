@@ -12,7 +12,7 @@ from wefttest import SOURCE, Cluster, step, traffic, wait_until
 from wefttest.firewalls import enable_ufw, wait_no_own_fault, wait_own_fault
 from wefttest.front import wait_seen
 from wefttest.install.blocks import Manual
-from wefttest.layout import OUTSIDE, TOOLS
+from wefttest.layout import OUTSIDE, RANGE, TOOLS
 from wefttest.names import add_container
 from wefttest.place import PATH
 
@@ -106,17 +106,22 @@ def test_pods_reach_each_other_through_both(cluster):
 
 def test_command_from_status_restores_the_policy(cluster):
     node = cluster.nodes[1]
-    node.run("sh", "-ec", "firewall-cmd --permanent --delete-policy=weft; firewall-cmd --reload")
+    node.run("sh", "-ec", f"""firewall-cmd --permanent --delete-policy=weft
+                              firewall-cmd --permanent --remove-source={RANGE}
+                              firewall-cmd --reload""")
     node.run("sh", "-c", wait_own_fault(node, "--new-policy=weft"))
     wait_no_own_fault(node)
     assert_pods_reach_each_other(cluster)
 
 
 def test_published_port_passes_both(cluster):
-    """ufw is on the front node. firewalld needs one more rule, which status gives."""
+    """ufw is on the front node. A zone that does not forward within itself needs one more rule,
+    which status gives."""
     front, node = cluster.nodes
     site = add_container(node, "site", "shop")
     front.weftctl("publish", "443,443/udp", "site", "--network=shop", "via", front.name)
+    wait_seen(cluster.outside, front.address, 443, site, OUTSIDE)
+    node.run("sh", "-ec", "firewall-cmd --permanent --remove-forward; firewall-cmd --reload")
     node.run("sh", "-ec", wait_own_fault(node, "visitors of published ports"))
     wait_no_own_fault(node)
     wait_seen(cluster.outside, front.address, 443, site, OUTSIDE)

@@ -21,7 +21,7 @@ GIVE_UP_S = 100
 MARGIN = 2  # a verdict is late after this multiple of its usual time
 # These say what was measured, or that it is too early to say. They blame no cause.
 SYMPTOMS = ("well|late|unheard|measuring|not-ready|alone|silent|unreachable|unreachable-in|"
-            "unreachable-out|cut-off|all-unreachable|packet-loss|tcp-lost|flapping")
+            "unreachable-out|cut-off|all-unreachable|packet-loss|tcp-lost|flapping|no-connection")
 # Below the first line, these are its consequences.
 CONSEQUENCES = "down|leader-missing"
 # Where these are true at all, they are about the leader or the reporting node, not the faulty one.

@@ -212,7 +212,7 @@ static const struct row rows[] = {
 	{ "output", "the agent checks that queries are answered", NAMES,
 	  { { TO_PORT_53, IPPROTO_UDP }, { FORWARDED_QUERY }, { SAMPLE, NFT_ATTEMPTS } } },
 	{ "dns_input", "a DNS answer has arrived", NAMES,
-	  { { FROM_PORT_53 }, { SAMPLE, NFT_ANSWERS } } },
+	  { { FROM_PORT_53 }, { CT_DIRECTION, IP_CT_DIR_REPLY }, { SAMPLE, NFT_ANSWERS } } },
 
 	/* A pod could send to a NodePort that DNAT redirects to one of Weft's ports. The pod's own
 	 * node sees a harmless port and masquerades the packet, so here it would seem to come from

@@ -313,22 +313,26 @@ static bool is_closed(const struct call *call, const Weft__Local__Container *tar
 static void note_unanswered(const struct call *call, const struct access_entry *added)
 {
 	const Weft__Local__Status *status = client_ask_status(call, WITH_PEERS);
+	struct doctor_report report = { call->arena };
 
 	for (size_t i = 0; i < status->n_publications; i++) {
 		Weft__Local__Publication one = *status->publications[i];
-		const char *fact;
 
 		one.ports = call->args[0]; /* the older ones are not this command's business */
-		fact = is_of_entry(&one, added) ? attempts_visit(call, status, &one) : NULL;
-		if (fact)
-			show_error("%s; " ATTEMPTS_VISIT_ADVICE, fact);
+		if (is_of_entry(&one, added))
+			attempts_visit(call, status, &one, &report);
 	}
+	if (report.n_findings > 0)
+		show_error("%s; %s", report.findings[0].fact, report.findings[0].advice);
+	free(report.findings);
 }
 
-static void note_closed_ports(const struct call *call, const struct access_entry *added)
+/* Returns true if it has found one. */
+static bool note_closed_ports(const struct call *call, const struct access_entry *added)
 {
 	const Weft__Local__Status *status = client_ask_status(call, WITH_CONTAINERS);
 	const Weft__Local__Container *target = NULL;
+	bool has_found = false;
 
 	for (size_t i = 0; i < status->n_containers && !target; i++)
 		if (has_name(status->containers[i], added->ports.target) &&
@@ -338,12 +342,15 @@ static void note_closed_ports(const struct call *call, const struct access_entry
 	for (size_t i = 0; target && i < added->ports.n; i++) {
 		struct port_range ports = added->ports.ranges[i];
 
-		if (ports.protocol == PROTOCOL_TCP && ports.first == ports.last &&
-		    is_closed(call, target, ports.to))
-			show_error("nothing listens on port %u in %s; for another port there, "
-				   "publish %u:PORT",
-				   ports.to, target->names[0], ports.first);
+		if (ports.protocol != PROTOCOL_TCP || ports.first != ports.last ||
+		    !is_closed(call, target, ports.to))
+			continue;
+		show_error(
+			"nothing listens on port %u in %s; for another port there, publish %u:PORT",
+			ports.to, target->names[0], ports.first);
+		has_found = true;
 	}
+	return has_found;
 }
 
 /* ---- the verbs */
@@ -411,8 +418,7 @@ static enum exit_status run_publish(const struct call *call)
 		return EXIT_OK;
 	}
 	print_result(call, &entry, waits);
-	note_closed_ports(call, &entry);
-	if (!waits)
+	if (!note_closed_ports(call, &entry) && !waits)
 		note_unanswered(call, &entry);
 	advise_exit(call, rows.config, &entry);
 	access_note_front(call, &rows, &entry);

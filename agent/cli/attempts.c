@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/text.h"
+#include "base/vec.h"
 #include "cli/cli.h"
 #include "cni-shim/netns.h"
 #include "io/os/sockaddr.h"
@@ -20,7 +21,7 @@
 /* It counts as the internet, but is reserved for documentation, so nobody gets our packets. */
 #define SOME_SERVER "192.0.2.1"
 
-enum { SMTP_PORT = 25 };
+enum { SMTP_PORT = 25, HTTPS_PORT = 443 };
 
 /* ---- sending */
 
@@ -112,23 +113,61 @@ static Weft__Local__FlowAsk flow_ask(const char *from, const char *to, uint8_t p
 	return ask;
 }
 
-static void attempt(const struct call *call, const Weft__Local__Status *status, const char *from,
-		    const char *to, const char *name)
+struct trial {
+	const struct call *call;
+	const Weft__Local__Status *status;
+	struct doctor_report *report;
+};
+
+static void add_finding(struct doctor_report *report, struct finding finding)
 {
-	struct flow flow = { .protocol = name ? PROTOCOL_UDP : PROTOCOL_TCP,
-			     .port = name ? NS_DEFAULTPORT : DISCARD_PORT };
+	finding.check = "promises";
+	*VEC_PUSH(report->findings, report->n_findings, report->cap_findings) = finding;
+}
+
+static bool is_known(const Weft__Local__Status *status, uint32_t code)
+{
+	for (size_t i = 0; i < status->n_faults; i++)
+		if (status->faults[i]->code == code)
+			return true;
+	return false;
+}
+
+static void attempt(const struct trial *t, const char *from, const char *to, uint16_t port,
+		    const char *name)
+{
+	struct flow flow = { .protocol = name ? PROTOCOL_UDP : PROTOCOL_TCP, .port = port };
 	Weft__Local__FlowAsk ask = flow_ask(from, to, flow.protocol, flow.port);
 	int sender = doctor_parse_ip(from, &flow.from) && doctor_parse_ip(to, &flow.to)
-			     ? attempts_send(call, status, &flow, name)
+			     ? attempts_send(t->call, t->status, &flow, name)
 			     : -1;
+	const Weft__Local__Answer *answer =
+		sender < 0
+			? NULL
+			: client_try(t->call, REQUEST(ATTEMPT, .attempt = &ask), CLIENT_TRACE_MS);
+	const Weft__Local__Fault *fault = answer ? answer->broken : NULL;
 
-	if (sender >= 0)
-		(void)client_try(call, REQUEST(ATTEMPT, .attempt = &ask), CLIENT_TRACE_MS);
 	close(sender);
+	if (!fault || is_known(t->status, fault->code))
+		return;
+	if (answer->may_be_meant)
+		add_finding(t->report,
+			    (struct finding){ FINDING_NOTE,
+					      .fact = arena_printf(t->call->arena, "on %s, %s",
+								   fault->node, fault->why),
+					      .advice = arena_printf(t->call->arena,
+								     "unless that is intended, %s",
+								     fault->next) });
+	else
+		add_finding(t->report,
+			    (struct finding){ FINDING_FAULT,
+					      .fact = arena_printf(t->call->arena, "%s: %s",
+								   fault->what, fault->why),
+					      .effect = fault->effect, .advice = fault->next });
 }
 
 /* Asks the host's first server, as weft-dns would. */
-static void attempt_outside_name(const struct call *call, const Weft__Local__Status *status)
+static void attempt_outside_name(const struct trial *t)
 {
 	struct __res_state resolver = { 0 };
 	struct sockaddr_in own = { 0 };
@@ -143,8 +182,8 @@ static void attempt_outside_name(const struct call *call, const Weft__Local__Sta
 	(void)getsockname(fd, (struct sockaddr *)&own, &(socklen_t){ sizeof(own) });
 	close(fd);
 	if (server && own.sin_addr.s_addr)
-		attempt(call, status, text_ip4(TEXT_BUF(IP4), ntohl(own.sin_addr.s_addr)),
-			text_ip4(TEXT_BUF(IP4), server), "doctor.invalid");
+		attempt(t, text_ip4(TEXT_BUF(IP4), ntohl(own.sin_addr.s_addr)),
+			text_ip4(TEXT_BUF(IP4), server), NS_DEFAULTPORT, "doctor.invalid");
 }
 
 /* Returns a container on one of these networks, or on any if that is NULL, but not `except`. */
@@ -167,9 +206,10 @@ static const Weft__Local__Container *find_container(const Weft__Local__Status *s
 	return NULL;
 }
 
-static void attempt_container(const struct call *call, const Weft__Local__Status *status,
-			      bool is_here)
+static void attempt_container(const struct trial *t, bool is_here)
 {
+	const Weft__Local__Status *status = t->status;
+
 	for (size_t i = 0; i < status->n_containers; i++) {
 		const Weft__Local__Container *client = status->containers[i], *server;
 
@@ -177,39 +217,41 @@ static void attempt_container(const struct call *call, const Weft__Local__Status
 				 ? find_container(status, client->network, is_here, client)
 				 : NULL;
 		if (server)
-			return attempt(call, status, client->address, server->address, NULL);
+			return attempt(t, client->address, server->address, DISCARD_PORT, NULL);
 	}
 }
 
-/* Any address will do, because the trace ends where the packet leaves Weft. */
-static void attempt_route(const struct call *call, const Weft__Local__Status *status,
-			  const Weft__Local__Route *route)
+/* No host needs to be there, because the trace ends where the packet leaves Weft. */
+static void attempt_route(const struct trial *t, const Weft__Local__Route *route)
 {
-	const Weft__Local__Container *client = find_container(status, route->scopes, true, NULL);
+	const Weft__Local__Container *client = find_container(t->status, route->scopes, true, NULL);
 	struct ip_prefix prefix;
 
 	if (client && strcmp(route->prefix, "default") == 0)
-		attempt(call, status, client->address, SOME_SERVER, NULL);
+		attempt(t, client->address, SOME_SERVER, HTTPS_PORT, NULL);
 	else if (client &&
 		 text_parse_network(route->prefix, prefix.ip.b, &prefix.ip.len, &prefix.len) &&
 		 prefix.ip.len == 4)
-		attempt(call, status, client->address,
-			text_ip4(TEXT_BUF(IP4), ip_to4(&prefix.ip) + (prefix.len < 31)), NULL);
+		attempt(t, client->address,
+			text_ip4(TEXT_BUF(IP4), ip_to4(&prefix.ip) + (prefix.len < 31)),
+			DISCARD_PORT, NULL);
 }
 
-void attempts_of_containers(const struct call *call, const Weft__Local__Status *status)
+void attempts_of_containers(const struct call *call, const Weft__Local__Status *status,
+			    struct doctor_report *report)
 {
 	const Weft__Local__Container *client = find_container(status, NULL, true, NULL);
+	struct trial t = { call, status, report };
 
 	if (client && status->names) {
-		attempt(call, status, client->address, text_ip4(TEXT_BUF(IP4), WEFT_POD_GATEWAY),
-			"doctor.weft");
-		attempt_outside_name(call, status);
+		attempt(&t, client->address, text_ip4(TEXT_BUF(IP4), WEFT_POD_GATEWAY),
+			NS_DEFAULTPORT, "doctor.weft");
+		attempt_outside_name(&t);
 	}
-	attempt_container(call, status, true);
-	attempt_container(call, status, false);
+	attempt_container(&t, true);
+	attempt_container(&t, false);
 	for (size_t i = 0; i < status->n_routes; i++)
-		attempt_route(call, status, status->routes[i]);
+		attempt_route(&t, status->routes[i]);
 }
 
 /* ---- the attempts of visitors */
@@ -228,44 +270,62 @@ const Weft__Local__Trace *attempts_trace(const struct call *call, const char *fr
 	return result ? result->trace : NULL;
 }
 
-/* Returns a single TCP port, or 0. Most providers block their customers' connections to port 25. */
-static uint16_t choose_port(const char *list)
+/* Returns false if it has added a note. It is never a fault, because the port may be only for some
+ * visitors, and the node's own provider may block it. */
+static bool visit_port(const struct trial *t, const Weft__Local__Peer *visitor,
+		       const Weft__Local__Peer *front, uint16_t port)
 {
-	for (size_t len; (len = strcspn(list, ",")) > 0; list += len + (list[len] == ',')) {
-		unsigned long port = strtoul(list, NULL, 10);
+	const Weft__Local__Trace *trace =
+		attempts_trace(t->call, visitor->underlay, front->underlay, port, true);
+	const char *how = "gets no answer from", *advice = "open it in the provider's firewall";
+	struct arena *arena = t->call->arena;
 
-		if (strcspn(list, ",-/") == len && port != SMTP_PORT)
-			return (uint16_t)port;
+	if (!trace || (trace->verdict == HOP_OK && !trace->is_reset))
+		return true;
+	if (trace->is_reset) {
+		how = "is refused by";
+		advice = "start the container's server";
+	} else {
+		trace = attempts_trace(t->call, visitor->underlay, front->underlay, port, false);
+		if (!trace || !trace->was_sent)
+			return true;
+		if (trace->verdict == HOP_DROPPED && !begins_with(trace->summary, "lost"))
+			advice = arena_printf(arena, "run 'weftctl trace %s %s %u'",
+					      visitor->underlay, front->underlay, port);
 	}
-	return 0;
+	add_finding(t->report,
+		    (struct finding){
+			    FINDING_NOTE,
+			    .fact = arena_printf(arena, "%s %s the published port %u of %s",
+						 visitor->name, how, port, front->name),
+			    .advice = arena_printf(arena, "unless it is only for some visitors, %s",
+						   advice) });
+	return false;
 }
 
-const char *attempts_visit(const struct call *call, const Weft__Local__Status *status,
-			   const Weft__Local__Publication *publication)
+void attempts_visit(const struct call *call, const Weft__Local__Status *status,
+		    const Weft__Local__Publication *publication, struct doctor_report *report)
 {
 	const Weft__Local__Peer *front = NULL, *visitor = NULL;
-	uint16_t port = choose_port(publication->ports);
-	const Weft__Local__Trace *trace;
+	const char *list = publication->ports;
 
 	for (size_t i = 0; i < status->n_peers; i++) {
 		const Weft__Local__Peer *peer = status->peers[i];
 
 		if (strcmp(peer->name, publication->route->through) == 0)
 			front = peer;
-		else if (peer->state == LIVENESS_ALIVE &&
-			 (!visitor || peer->connection == PEER_CONN_SELF))
+		else if (peer->state == LIVENESS_SELF ||
+			 (peer->state == LIVENESS_ALIVE && !visitor))
 			visitor = peer;
 	}
-	if (!port || !front || !visitor || *publication->why || publication->down ||
-	    status->n_waiting > 0)
-		return NULL;
-	trace = attempts_trace(call, visitor->underlay, front->underlay, port, true);
-	if (!trace || trace->verdict == HOP_OK)
-		return NULL;
-	trace = attempts_trace(call, visitor->underlay, front->underlay, port, false);
-	return trace && trace->was_sent
-		       ? arena_printf(call->arena,
-				      "%s gets no answer from the published port %u of %s",
-				      visitor->name, port, front->name)
-		       : NULL;
+	if (!front || !visitor || *publication->why || publication->down || status->n_waiting > 0)
+		return;
+	/* Only single TCP ports. Most providers block their customers' connections to port 25. */
+	for (size_t len; (len = strcspn(list, ",")) > 0; list += len + (list[len] == ',')) {
+		uint16_t port = (uint16_t)strtoul(list, NULL, 10);
+
+		if (strcspn(list, ",-/") == len && port != SMTP_PORT &&
+		    !visit_port(&(struct trial){ call, status, report }, visitor, front, port))
+			return;
+	}
 }

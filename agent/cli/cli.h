@@ -384,19 +384,18 @@ void policy_edit_load_file(const struct call *call, struct policies *to);
  * close in order to stop, or -1 if we may not send from there. */
 int attempts_send(const struct call *call, const Weft__Local__Status *status,
 		  const struct flow *flow, const char *name);
-/* Tries names, other containers, routes and the exit from this node's containers. If that shows a
- * fault, the agent's next status has it. `status` needs its pods and containers. */
-void attempts_of_containers(const struct call *call, const Weft__Local__Status *status);
+/* Tries names, other containers, routes and the exit, each from one of this node's containers, and
+ * adds what it finds to the report. `status` needs its pods and containers. */
+void attempts_of_containers(const struct call *call, const Weft__Local__Status *status,
+			    struct doctor_report *report);
 /* Has the node with the address or name `from` send SYNs, and abandon the connections, so that no
  * server logs them. Returns NULL if the agent refuses. */
 const Weft__Local__Trace *attempts_trace(const struct call *call, const char *from, const char *to,
 					 uint16_t port, bool answer);
-/* Has another node visit the publication. Returns a sentence if it gets no answer, or else NULL.
- * `status` needs its peers. */
-const char *attempts_visit(const struct call *call, const Weft__Local__Status *status,
-			   const Weft__Local__Publication *publication);
-#define ATTEMPTS_VISIT_ADVICE \
-	"open that port in the provider's firewall; if it is open, visit it for half a minute, and 'weftctl status' will name the cause"
+/* Has another node visit the publication's ports, and adds a note for the first that does not
+ * answer. `status` needs its peers. */
+void attempts_visit(const struct call *call, const Weft__Local__Status *status,
+		    const Weft__Local__Publication *publication, struct doctor_report *report);
 
 /* ---- policy.c: helpers for commands that deal with network policies */
 

@@ -13,7 +13,6 @@
 #include <unistd.h>
 
 #include "base/text.h"
-#include "base/vec.h"
 #include "base/xalloc.h"
 #include "cli/cli.h"
 #include "cli/print.h"
@@ -270,23 +269,17 @@ static struct doctor_report examine(const struct call *call, cJSON *host, struct
 
 	*ret = client_poll_status(call, lists, CLIENT_SHOW_MS);
 	status = ret->status;
-	if (status && status->n_pods > 0 && status->state == AGENT_IS_READY) {
-		status = client_poll_status(call, WITH_PODS | WITH_CONTAINERS, CLIENT_SHOW_MS)
-				 .status;
-		if (status)
-			attempts_of_containers(call, status);
-		*ret = client_poll_status(call, lists, CLIENT_SHOW_MS);
-		status = ret->status;
-	}
 	report = doctor_run(ret, host, call->arena);
-	for (size_t i = 0; status && status->n_faults == 0 && i < status->n_publications; i++) {
-		const char *fact = attempts_visit(call, status, status->publications[i]);
-
-		if (fact)
-			*VEC_PUSH(report.findings, report.n_findings, report.cap_findings) =
-				(struct finding){ FINDING_FAULT, .check = "publish", .fact = fact,
-						  .advice = ATTEMPTS_VISIT_ADVICE };
-	}
+	if (!status || status->state != AGENT_IS_READY)
+		return report;
+	for (size_t i = 0; status->n_faults == 0 && i < status->n_publications; i++)
+		attempts_visit(call, status, status->publications[i], &report);
+	status = status->n_pods > 0
+			 ? client_poll_status(call, WITH_PODS | WITH_CONTAINERS, CLIENT_SHOW_MS)
+				   .status
+			 : NULL;
+	if (status)
+		attempts_of_containers(call, status, &report);
 	return report;
 }
 
@@ -334,9 +327,9 @@ const struct verb verb_doctor = {
 		"includes any faults that the agent has detected. For each fault, it explains the\n"
 		"effect and suggests a repair. Checks that cannot be run here are listed as\n"
 		"\"unseen\". Nothing is changed unless you use --fix.\n\n"
-		"It also sends a few packets from this node's containers, to test names, other\n"
-		"containers, routes and the exit, and has another node visit the published ports.\n"
-		"No application sees these packets.\n\n"
+		"It also tests names, other containers, routes and the exit, each with a few\n"
+		"packets from one of this node's containers, and has another node visit the\n"
+		"published ports. No connection is completed, so no server logs one.\n\n"
 		"The command also works when the agent is not running. In that case it reads the\n"
 		"settings from /etc/weft/weftd.conf.\n\n"
 		"The exit status is 0 if no fault is found and 3 if one is. It is 1 if the agent\n"

@@ -295,7 +295,7 @@ enum fault_level {
 	  "an attacker who compromises the agent could do more harm", \
 	  "start it with seccomp available and the capabilities that Weft's systemd unit or " \
 	  "manifest grants") \
-	X(FAULT_NAMES, "names", IS_WARNING, "{node} is not serving DNS names", \
+	X(FAULT_NAMES, "names", IS_NODE, "{node} is not serving DNS names", \
 	  "its containers cannot resolve names, or get outdated answers", \
 	  "run 'systemctl restart weft-dns', or free up space in /run", \
 	  "set WEFT_NAMES=off: Kubernetes has its own DNS") \
@@ -402,7 +402,10 @@ enum fault_level {
 	X(FAULT_NO_CONNECTION, "no-connection", IS_ABSENCE, \
 	  "{node} answers probes, but no TCP connections", \
 	  "the agents exchange no news. If all TCP is blocked, pods cannot connect either", \
-	  "allow TCP {tcp} between {peer} and {node}")
+	  "allow TCP {tcp} between {peer} and {node}") \
+	X(FAULT_SILENT_DNS, "silent-dns", IS_WARNING, "a DNS server of {node} does not answer", \
+	  "outside names resolve only if its host has another one", \
+	  "check the servers in /etc/resolv.conf on {node}")
 #define FAULT_ENUM(code, ...) code,
 enum fault_code { FAULT_CODE_LIST(FAULT_ENUM) FAULT_CODES };
 /* clang-format on */

@@ -57,6 +57,7 @@ static bool blame_drop(struct reading *q, const struct packet_trace *seen)
 	/* Our own rules close up against a node that is absent. */
 	if (is_policy(seen) || is_flood(seen) || (is_ours ? q->journey->lacks_peer : may_be_ban))
 		return conclude(q, BLAME_NOBODY, "");
+	q->ret->is_by_rule = !is_ours;
 	return conclude(q, BLAME_NODE,
 			out_text(out, "is dropped by %s chain %s %s %s", rule, seen->family,
 				 seen->table, seen->chain));
@@ -96,6 +97,9 @@ static bool blame_absence(struct reading *q, const struct capture_message *news)
 		return conclude(q, BLAME_UNKNOWN, "");
 	if (q->which == RECEIVER)
 		return blame_gap(q);
+	/* weft-dns may ignore a container's query, or wait for another server, but not the doctor's. */
+	if (q->journey->starts_at_dns && q->facts->is_urged)
+		return conclude(q, BLAME_NODE, "never comes: restart weft-dns");
 	/* A real client may have given up, but a server must answer and the doctor keeps sending. */
 	if (q->journey->starts_at_pod && news->back.has_filter &&
 	    (q->facts->answer || q->facts->is_urged))

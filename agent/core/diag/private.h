@@ -341,7 +341,7 @@ void trace_attempt(struct diag_ctx *ctx, const struct trace_facts *facts, const 
 /* What should happen to the traced packet. */
 struct journey {
 	struct ip to; /* its destination after all translations */
-	bool starts_at_pod, ends_at_pod, may_end_at_host;
+	bool starts_at_pod, starts_at_dns, ends_at_pod, may_end_at_host;
 	bool is_of_stranger, is_masqueraded;
 	bool may_be_anothers; /* the capture cannot tell it from packets for other pods */
 	bool lacks_peer;      /* the other node does not answer, so only our half can be watched */
@@ -359,7 +359,7 @@ enum blame_kind {
 struct blame {
 	enum blame_kind kind;
 	struct uid node;
-	bool is_of_answer;
+	bool is_of_answer, is_by_rule;
 	char why[TEXT_LEN_MAX + 1]; /* for BLAME_NODE: a predicate, whose subject is the packet */
 };
 

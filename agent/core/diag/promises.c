@@ -56,12 +56,14 @@ struct suspect {
 	struct blame last;   /* of the latest trace that came to an end */
 	bool is_confirmed;   /* the trace before it agrees */
 	char advice[HINT_MAX];
-	uint32_t doctor; /* the client that waits for the verdict, or 0 */
 };
 
 struct suspects {
 	size_t n;
 	struct suspect items[SUSPECTS_MAX];
+	/* The doctor makes its attempt up, so that one neither raises a fault nor withdraws one. */
+	struct suspect doctors;
+	uint32_t doctor; /* the client that waits for it, or 0 */
 	struct errand traced;
 	struct ratelimit traces;
 };
@@ -204,7 +206,6 @@ static struct suspect *add_suspect(struct diag_ctx *ctx, const struct errand *er
 
 static void remove_suspect(struct diag_ctx *ctx, struct suspect *suspect)
 {
-	answer_done(ctx->node, suspect->doctor);
 	*suspect = ctx->suspects->items[--ctx->suspects->n];
 }
 
@@ -214,7 +215,7 @@ static void note_attempt(struct diag_ctx *ctx, const struct attempt *attempt)
 	const struct uid *far_node = find_promise(ctx, attempt, &errand);
 	struct suspect *suspect = far_node ? find_suspect(ctx->suspects, &errand) : NULL;
 
-	if (!far_node || attempt->flow.port == DISCARD_PORT || (suspect && suspect->doctor))
+	if (!far_node || attempt->flow.port == DISCARD_PORT)
 		return;
 	errand.far_node = *far_node;
 	if (attempt->is_answered && suspect)
@@ -262,22 +263,30 @@ static void describe_fault(struct diag_ctx *ctx, const struct suspect *suspect,
 	memcpy(ret->command, suspect->advice, sizeof(ret->command));
 }
 
-/* Containers wait for each other, and the internet has many dead servers. Neither is news. */
-static bool describe_remark(struct diag_ctx *ctx, const struct suspect *suspect,
-			    struct broken_promise *ret)
+static void describe_silence(struct diag_ctx *ctx, const struct suspect *suspect,
+			     struct broken_promise *ret)
 {
 	const struct errand *errand = &suspect->errand;
-	bool is_closed = suspect->last.kind == BLAME_CLOSED_PORT;
 
-	if (!suspect->is_confirmed || (!is_closed && suspect->last.kind != BLAME_SILENCE) ||
-	    (errand->promise != PROMISE_ROUTE && !errand->is_single_port))
-		return false;
-	ret->code = errand->public_port ? FAULT_NO_LISTENER : FAULT_SILENT_HOST;
+	ret->code = errand->public_port                ? FAULT_NO_LISTENER
+		    : errand->promise == PROMISE_ROUTE ? FAULT_SILENT_HOST
+						       : FAULT_SILENT_DNS;
 	ret->node = errand->far_node;
-	text_line(ret->why, "nothing %s on port %u %s %s", is_closed ? "listens" : "answers",
+	text_line(ret->why, "nothing %s on port %u %s %s",
+		  suspect->last.kind == BLAME_CLOSED_PORT ? "listens" : "answers",
 		  errand->flow.port, errand->public_port ? "in" : "of",
 		  name_of(ctx, &errand->flow.to));
-	return true;
+}
+
+/* Containers wait for each other, and the internet has many dead servers. Neither is news. */
+static bool deserves_remark(const struct suspect *suspect)
+{
+	const struct errand *errand = &suspect->errand;
+
+	return suspect->is_confirmed &&
+	       (suspect->last.kind == BLAME_CLOSED_PORT || suspect->last.kind == BLAME_SILENCE) &&
+	       (errand->promise == PROMISE_ROUTE || errand->promise == PROMISE_OUTSIDE_NAMES ||
+		errand->is_single_port);
 }
 
 static void tell_status(struct diag_ctx *ctx)
@@ -289,8 +298,8 @@ static void tell_status(struct diag_ctx *ctx)
 
 		if (is_broken(suspect))
 			describe_fault(ctx, suspect, &fault);
-		else if (remark.code != FAULT_NO_LISTENER)
-			(void)describe_remark(ctx, suspect, &remark);
+		else if (remark.code != FAULT_NO_LISTENER && deserves_remark(suspect))
+			describe_silence(ctx, suspect, &remark);
 	}
 	report_promises_set(ctx->status, &fault, &remark);
 }
@@ -318,25 +327,49 @@ void promises_sampled(struct diag_ctx *ctx, size_t n, const struct attempt *atte
 	tell_status(ctx);
 }
 
-/* The doctor's attempt is a suspect at once, and for as long as it takes to read its traces. */
+/* ---- the doctor's attempt */
+
 void promises_requested(struct diag_ctx *ctx, const struct request *request)
 {
+	struct suspects *all = ctx->suspects;
 	struct attempt attempt = { 0 };
-	struct suspect *suspect = NULL;
 	const struct uid *far_node;
 	struct errand errand;
 
 	if (!explain_find_flow(ctx, request->client, &request->trace.flow, &attempt.flow))
 		return;
 	far_node = attempt.flow.to.len == 4 ? find_promise(ctx, &attempt, &errand) : NULL;
-	if (far_node) {
+	if (far_node)
 		errand.far_node = *far_node;
-		suspect = find_suspect(ctx->suspects, &errand) ?: add_suspect(ctx, &errand);
-	}
-	if (!suspect || suspect->doctor)
+	if (!far_node || all->doctor || is_explained(ctx, &errand))
 		return answer_done(ctx->node, request->client);
-	*suspect = (struct suspect){ errand, instant_add_ms(ctx->out->now, -FAILS_FOR_MS),
-				     ctx->out->now, .doctor = request->client };
+	all->doctors = (struct suspect){ errand };
+	all->doctor = request->client;
+}
+
+/* Only a fault needs a second trace. */
+static void tell_doctor(struct diag_ctx *ctx, enum blame_kind kind)
+{
+	struct suspects *all = ctx->suspects;
+	const struct suspect *suspect = &all->doctors;
+	enum promise promise = suspect->errand.promise;
+	struct broken_promise found = { 0 };
+	Weft__Local__Answer *answer;
+
+	if ((kind == BLAME_NODE && !suspect->is_confirmed) ||
+	    (kind == BLAME_ARRIVES && suspect->follows_answer))
+		return;
+	if (kind == BLAME_NODE)
+		describe_fault(ctx, suspect, &found);
+	else if (kind == BLAME_SILENCE && promise == PROMISE_OUTSIDE_NAMES)
+		describe_silence(ctx, suspect, &found);
+	answer = answer_message(ctx->node, all->doctor);
+	answer->broken = found.code ? report_promises_fault(ctx->status, &found) : NULL;
+	/* A firewall may well refuse an address or a port that the doctor has chosen. */
+	answer->may_be_meant =
+		kind != BLAME_NODE ||
+		(suspect->last.is_by_rule && suspect->errand.flow.protocol == PROTOCOL_TCP);
+	all->doctor = 0;
 }
 
 /* ---- tracing */
@@ -365,7 +398,7 @@ static struct journey journey_of(const struct diag_ctx *ctx, const struct suspec
 		journey.to = suspect->errand.flow.from;
 		journey.starts_at_pod = to_pod;
 		journey.ends_at_pod = from_pod;
-		journey.is_masqueraded = promise == PROMISE_NAMES;
+		journey.is_masqueraded = journey.starts_at_dns = promise == PROMISE_NAMES;
 		journey.may_be_anothers = !to_pod;
 	} else if (promise == PROMISE_NAMES) {
 		journey.to = ip_from4(blocks_overlay_ip(&ctx->ipam->blocks));
@@ -406,27 +439,10 @@ static void keep_advice(struct diag_ctx *ctx, const struct trace_facts *facts,
 	suspect->advice[len] = '\0';
 }
 
-/* Nothing beyond the last hop can be expected to answer the doctor. */
-static bool awaits_answer(const struct suspect *suspect)
-{
-	return !suspect->doctor || !leaves_weft(&suspect->errand);
-}
-
-/* Only a fault needs a second trace, and only a fault stays. */
-static void tell_doctor(struct diag_ctx *ctx, struct suspect *suspect, enum blame_kind kind)
-{
-	if (is_broken(suspect)) {
-		answer_done(ctx->node, suspect->doctor);
-		suspect->doctor = 0;
-	} else if (kind != BLAME_NODE && (kind != BLAME_ARRIVES || !suspect->follows_answer)) {
-		remove_suspect(ctx, suspect);
-		tell_status(ctx);
-	}
-}
-
 void promises_traced(struct diag_ctx *ctx, const struct trace_facts *facts)
 {
-	struct suspect *suspect = find_suspect(ctx->suspects, &ctx->suspects->traced);
+	struct suspects *all = ctx->suspects;
+	struct suspect *suspect = facts->is_urged ? &all->doctors : find_suspect(all, &all->traced);
 	struct journey journey;
 	struct blame blame;
 
@@ -438,7 +454,9 @@ void promises_traced(struct diag_ctx *ctx, const struct trace_facts *facts)
 		suspect->n_in_vain = 0;
 	else if (suspect->n_in_vain <= 2 * RETRY_DOUBLINGS)
 		suspect->n_in_vain++;
-	if (blame.kind == BLAME_ARRIVES && !facts->answer && awaits_answer(suspect)) {
+	/* Nothing beyond the last hop can be expected to answer the doctor. */
+	if (blame.kind == BLAME_ARRIVES && !facts->answer &&
+	    !(facts->is_urged && leaves_weft(&suspect->errand))) {
 		suspect->follows_answer = true;
 	} else if (blame.kind == BLAME_UNKNOWN) {
 		suspect->follows_answer &= !journey.lacks_peer; /* no answer may ever come */
@@ -452,8 +470,8 @@ void promises_traced(struct diag_ctx *ctx, const struct trace_facts *facts)
 		tell_status(ctx);
 	}
 	suspect->due = instant_add_ms(ctx->out->now, pause_after(ctx, suspect));
-	if (suspect->doctor)
-		tell_doctor(ctx, suspect, blame.kind);
+	if (facts->is_urged)
+		tell_doctor(ctx, blame.kind);
 }
 
 /* A fault comes first, and then what is nearest to becoming one. */
@@ -476,9 +494,6 @@ static struct suspect *choose_suspect(struct diag_ctx *ctx)
 {
 	struct suspect *best = NULL;
 
-	for (size_t i = 0; i < ctx->suspects->n; i++)
-		if (ctx->suspects->items[i].doctor)
-			return &ctx->suspects->items[i];
 	for (size_t i = 0; i < ctx->suspects->n; i++) {
 		struct suspect *suspect = &ctx->suspects->items[i];
 
@@ -501,9 +516,11 @@ void promises_run(struct diag_ctx *ctx)
 	drop_stale_suspects(ctx);
 	if (all->n < n_before)
 		tell_status(ctx);
-	suspect = trace_is_idle(ctx) ? choose_suspect(ctx) : NULL;
+	if (!trace_is_idle(ctx))
+		return;
+	suspect = all->doctor ? &all->doctors : choose_suspect(ctx);
 	if (!suspect ||
-	    (!suspect->doctor &&
+	    (!all->doctor &&
 	     !ratelimit_admit(&all->traces, rate_every_ms(CAPTURE_INTERVAL_MS, TRACE_BURST),
 			      ctx->out->now)))
 		return;
@@ -512,7 +529,7 @@ void promises_run(struct diag_ctx *ctx)
 	trace_attempt(ctx,
 		      &(struct trace_facts){ flow_to_trace(ctx, suspect),
 					     .answer = suspect->follows_answer,
-					     .is_urged = suspect->doctor != 0,
+					     .is_urged = all->doctor != 0,
 					     .public_port = all->traced.public_port },
 		      suspect->follows_answer ? far : near, suspect->follows_answer ? near : far);
 }

@@ -400,6 +400,10 @@ static bool has_seen_enough(struct diag_ctx *ctx)
 	bool sender_dropped_it = sender->packet.verdict == PACKET_IS_DROPPED ||
 				 sender->tunnel.verdict == PACKET_IS_DROPPED;
 
+	/* Behind NAT, the sender may never recognise the test packets that keep arriving. */
+	if (trace->facts.sent && trace->facts.answer && trace_hops_are_complete(receiver))
+		trace->until = instant_min(trace->until,
+					   instant_add_ms(ctx->out->now, TRACE_FLIGHT_MS / 2));
 	if (sender->step == CAPTURE_RUNS && !trace_hops_are_complete(sender))
 		return false;
 	if (sender->step == CAPTURE_RUNS && !trace->in_flight) {

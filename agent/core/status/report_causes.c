@@ -113,6 +113,8 @@ static bool is_harmless(const struct status_ctx *ctx, const struct host_fault *f
 {
 	uint32_t first = ctx->settings->range.ip;
 
+	if (found->code == FAULT_NAMES)
+		return ctx->ipam->pods.n == 0 || ctx->settings->k8s;
 	if (found->code != FAULT_IP_RULE || found->covers.len == 0)
 		return found->code == FAULT_CLUSTER_CIDR &&
 		       acl_count(ctx->policy->policies, OBJECT_POLICY) == 0;

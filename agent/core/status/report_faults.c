@@ -75,6 +75,8 @@ static void add_cause(struct fault_list *found, const char *finder, const struct
 		.next = (of_peer && !is_promise) || cause->cause == FAULT_NO_FILES
 				? NULL
 				: out_text(ctx->out, "run 'weftctl status' on %s", finder),
+		.check = is_promise ? out_text(ctx->out, "run 'weftctl doctor' on %s", finder)
+				    : NULL,
 		.since_s = (uint64_t)cause->minute * 60,
 	};
 

@@ -17,24 +17,31 @@ void report_promises_set(struct status_ctx *ctx, const struct broken_promise *fa
 	ctx->remark = *remark;
 }
 
-static void add_finding(struct status_ctx *ctx, Weft__Local__Status *report,
-			const struct broken_promise *found)
+/* The doctor needs the client, which is here even if another node is to blame. */
+static struct fault_draft draft_of(struct status_ctx *ctx, const struct broken_promise *found)
 {
 	const char *command = out_text(ctx->out, "%s", found->command);
 	struct fault_draft fault = { found->code, node_name_of(ctx->node, &found->node),
-				     .why = out_text(ctx->out, "%s", found->why) };
+				     .why = out_text(ctx->out, "%s", found->why),
+				     .check = "run 'weftctl doctor'" };
 
 	if (uid_eq(&found->node, &ctx->settings->uid))
 		fault.command = command;
 	else if (*command)
 		fault.next = out_text(ctx->out, "on %s, run '%s'", fault.node, command);
-	report_add(ctx, report, fault);
+	return fault;
+}
+
+Weft__Local__Fault *report_promises_fault(struct status_ctx *ctx,
+					  const struct broken_promise *found)
+{
+	return fault_draft_complete(ctx, draft_of(ctx, found));
 }
 
 void report_promises(struct status_ctx *ctx, Weft__Local__Status *report)
 {
 	if (ctx->promise.code)
-		add_finding(ctx, report, &ctx->promise);
+		report_add(ctx, report, draft_of(ctx, &ctx->promise));
 	if (ctx->remark.code)
-		add_finding(ctx, report, &ctx->remark);
+		report_add(ctx, report, draft_of(ctx, &ctx->remark));
 }

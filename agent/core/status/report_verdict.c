@@ -363,7 +363,9 @@ static void add_absences(struct status_ctx *ctx, Weft__Local__Status *report,
 	add_group(ctx, report, &groups[OFF], FAULT_OFF,
 		  "were replaced, or have been off for a long time");
 	for (size_t i = 0; i < report->n_faults; i++) {
-		report->faults[i]->check = check_of(ctx, report->faults[i], &groups[PRESENT]);
+		if (!*report->faults[i]->check)
+			report->faults[i]->check =
+				check_of(ctx, report->faults[i], &groups[PRESENT]);
 		add_loss(ctx, report->faults[i], groups);
 	}
 }

@@ -47,6 +47,8 @@ struct broken_promise {
 
 void report_promises_set(struct status_ctx *ctx, const struct broken_promise *fault,
 			 const struct broken_promise *remark);
+Weft__Local__Fault *report_promises_fault(struct status_ctx *ctx,
+					  const struct broken_promise *found);
 
 /* ---- report*.c: answering status, readiness and metrics requests */
 

@@ -2,6 +2,9 @@
 """Changes to a host that break a promise, although the nodes still reach each other. They come
 from the grammar of test/tools/saboteur."""
 
+import json
+import signal
+
 import pytest
 
 from wefttest import NotYet, traffic, wait_until
@@ -86,16 +89,25 @@ def test_node_that_answers_probes_is_not_down(scene):
     assert scene.home.agent.fault_codes() == ["no-connection"]
 
 
+# Where to break it, where to ask, and what the doctor finds.
 DOCTORS = {
-    "names": ("n2", "resolve names", ROWS["ufw_takes_dns"][2]),
-    "outside_names": ("n1", "resolve outside names", ROWS["dns_answers"][2]),
-    "containers": ("n2", "reaching each other",
-                   rule("filter", "postrouting", 0, "ip saddr {app} ip daddr {db} drop")),
-    "route": ("n2", "using a route", rule("filter", "postrouting", 0, "oifname eth2 drop")),
-    "exit": ("n2", "their exit", ip("rule", "pref 50 from {web} to 192.0.0.0/9 prohibit")),
-    "port": ("n1", "n2 gets no answer from the published port 81 of n1",
-             rule("filter", "prerouting", -300, "tcp dport 81 drop")),
+    "names": ("n2", "n2", "fault", "resolve names", ROWS["ufw_takes_dns"][2]),
+    "outside_names": ("n1", "n1", "fault", "resolve outside names", ROWS["dns_answers"][2]),
+    "containers": ("n1", "n2", "note", "on n1, a connection from app to port 9 of api is dropped",
+                   rule("filter", "postrouting", 0, "ip saddr {app} ip daddr {api} drop")),
+    "route": ("n2", "n2", "note", "to port 9 of 192.168.1.1 is dropped",
+              rule("filter", "postrouting", 0, "oifname eth2 drop")),
+    "exit": ("n2", "n2", "fault", "their exit",
+             ip("rule", "pref 50 from {web} to 192.0.0.0/9 prohibit")),
+    **{f"port_from_{name}": ("n1", name, "note", "n2 gets no answer from the published port 80 ",
+                             rule("filter", "prerouting", -300, "tcp dport 80 drop"))
+       for name in ("n1", "n2")},
 }
+
+
+def promise_findings(node):
+    found = json.loads(node.weftctl("doctor", "-o", "json", check=False).stdout)["findings"]
+    return [(one["level"], one["what"]) for one in found if one["check"] == "promises"]
 
 
 @pytest.fixture(scope="module")
@@ -105,14 +117,22 @@ def idle_scene():
         yield made
 
 
-@pytest.mark.parametrize(("name", "words", "commands"), DOCTORS.values(), ids=DOCTORS)
-def test_doctor_needs_no_traffic(idle_scene, name, words, commands):
-    node = idle_scene.node(name)
-    assert trial.make_change(idle_scene, node, commands[0])
-    done = node.weftctl("doctor", check=False)
-    assert trial.make_change(idle_scene, node, commands[1])
-    assert done.returncode == 3 and words in " ".join(done.stdout.split()), done.stdout
-    node.weftctl("doctor")
+@pytest.mark.parametrize("row", DOCTORS.values(), ids=DOCTORS)
+def test_doctor_needs_no_traffic(idle_scene, row):
+    broken, asked, level, words, commands = *map(idle_scene.node, row[:2]), *row[2:]
+    assert trial.make_change(idle_scene, broken, commands[0])
+    found, status = promise_findings(asked), asked.agent.status()
+    assert trial.make_change(idle_scene, broken, commands[1])
+    assert len(found) == 1 and found[0][0] == level and words in found[0][1], found
+    assert (promise_findings(asked), status["code"]) == ([], "well")
+
+
+def test_doctor_notices_a_frozen_weft_dns(idle_scene):
+    server = idle_scene.home.agent.dns
+    server.send_signal(signal.SIGSTOP)
+    found = promise_findings(idle_scene.home)
+    server.send_signal(signal.SIGCONT)
+    assert found[0][0] == "fault" and "restart weft-dns" in found[0][1]
 
 
 def test_publish_notices_the_providers_firewall(scene):
@@ -129,6 +149,14 @@ def test_silence_beyond_the_last_hop_is_a_remark(scene):
     status = scene.home.agent.wait_status(lambda status: status["code"] != "well", "a remark",
                                           seconds=trial.MINUTE_S)
     assert (status["code"], status["faults"]) == ("silent-host", [])
+
+
+def test_dead_dns_server_is_a_remark(scene):
+    scene.outside.nft("""table ip off { chain c { type filter hook input priority 0
+                                                 udp dport 53 drop; }; }""")
+    status = scene.home.agent.wait_status(lambda status: status["code"] != "well", "a remark",
+                                          seconds=trial.MINUTE_S)
+    assert (status["code"], status["faults"]) == ("silent-dns", [])
 
 
 def test_closed_target_port_is_a_remark(scene):

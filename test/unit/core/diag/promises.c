@@ -104,13 +104,24 @@ TEST(a_policy_is_no_fault)
 	harness_done(&harness);
 }
 
-TEST(the_doctor_is_answered_once_the_status_knows)
+TEST(only_the_doctor_hears_of_its_attempt)
 {
 	begin();
 	ask_as_doctor();
 	kernel_sees(dropped);
 	CHECK_UINT(harness.n_answers, 0);
 	kernel_sees(dropped);
+	REQUIRE(harness.n_answers == 1 && harness_message(&harness)->broken);
+	CHECK_UINT(fault(), FAULT_NONE);
+	harness_done(&harness);
+}
+
+TEST(the_doctor_withdraws_no_fault)
+{
+	begin();
+	break_promise();
+	ask_as_doctor();
+	kernel_sees((struct packet_trace){ PACKET_IS_DROPPED, .by_policy = true });
 	CHECK(harness.n_answers == 1 && fault() == FAULT_BREAKS_OUTSIDE_NAMES);
 	harness_done(&harness);
 }

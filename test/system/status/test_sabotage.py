@@ -98,7 +98,7 @@ DOCTORS = {
     "route": ("n2", "n2", "note", "to port 9 of 192.168.1.1 is dropped",
               rule("filter", "postrouting", 0, "oifname eth2 drop")),
     "exit": ("n2", "n2", "fault", "their exit",
-             ip("rule", "pref 50 from {web} to 192.0.0.0/9 prohibit")),
+             ip("rule", "pref 50 from {web} to 192.0.2.0/24 prohibit")),
     **{f"port_from_{name}": ("n1", name, "note", "n2 gets no answer from the published port 80 ",
                              rule("filter", "prerouting", -300, "tcp dport 80 drop"))
        for name in ("n1", "n2")},
@@ -114,7 +114,8 @@ def promise_findings(node):
 def idle_scene():
     with Scene() as made:
         made.build().witness.close()
-        yield made
+        with traffic.listen(made.pods["web"], False, "tcp", 8080):
+            yield made
 
 
 @pytest.mark.parametrize("row", DOCTORS.values(), ids=DOCTORS)

@@ -118,7 +118,8 @@ def examine(place, *options):
     away = any(f["check"] == "agent" and f["level"] != "well" for f in findings)
     assert done.returncode == (1 if away else 3 * any(f["level"] == "fault" for f in findings)), (
         f"the exit status after {findings}")
-    return findings
+    # The rig's hosts share this machine's resolv.conf, but cannot reach its servers.
+    return [f for f in findings if "nothing answers on port 53" not in f["what"]]
 
 
 def troubles(place, but=()):

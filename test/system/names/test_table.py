@@ -47,7 +47,7 @@ def test_new_agent_keeps_names_that_it_has_not_heard_yet(cluster):
     before = listed(n2)
     with stopped(n1.agent):
         n2.agent.restart(kill=True, ready=False)
-        n2.agent.wait_warning("names", "not running")
+        assert "not running" in n2.agent.wait_fault("names")["why"]
         assert listed(n2) == before
 
 
@@ -55,7 +55,7 @@ def test_file_catches_up_after_a_full_disk(cluster):
     n1, n2 = cluster.nodes
     n2.run("dd", "if=/dev/zero", "of=/run/full", "bs=1M", check=False)
     n1.pods["db"].remove()
-    n2.agent.wait_warning("names", "names/table")
+    n2.agent.wait_status(lambda status: "names/table" in str(status["faults"]), "its fault")
     n2.run("rm", "/run/full")
     wait_listed(n2, n2.pods["db"])
 

@@ -97,10 +97,10 @@ static bool blame_absence(struct reading *q, const struct capture_message *news)
 		return conclude(q, BLAME_UNKNOWN, "");
 	if (q->which == RECEIVER)
 		return blame_gap(q);
-	/* weft-dns may ignore a container's query, or wait for another server, but not the doctor's. */
+	/* weft-dns may ignore or forward a container's query, but not the doctor's. */
 	if (q->journey->starts_at_dns && q->facts->is_urged)
 		return conclude(q, BLAME_NODE, "never comes: restart weft-dns");
-	/* A real client may have given up, but a server must answer and the doctor keeps sending. */
+	/* A real client may have given up, but a server answers and the doctor keeps on. */
 	if (q->journey->starts_at_pod && news->back.has_filter &&
 	    (q->facts->answer || q->facts->is_urged))
 		return conclude(q, BLAME_NODE,
@@ -143,8 +143,8 @@ static bool blame_straying(struct reading *q, const struct packet_trace *seen, b
 	return false;
 }
 
-/* WireGuard sends nothing without its peer, but VXLAN does. A capture knows the tunnel packet by the
- * addresses with which the inner one came. */
+/* WireGuard sends nothing without its peer, but VXLAN does. A capture knows the tunnel packet by
+ * the addresses with which the inner one came. */
 static bool should_see_tunnel(const struct capture_message *news)
 {
 	const struct packet_trace *seen = &news->packet;

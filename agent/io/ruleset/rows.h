@@ -87,7 +87,7 @@ enum device {
 	ITS_DEVICE,
 };
 /* COPIES is the port of multicast packets between nodes. */
-enum port { WG, VXLAN, PROBES, AGENT, KUBE_API, COPIES };
+enum port { WG, VXLAN, PROBES, AGENT, KUBE_API, COPIES, DNS_PORT };
 enum { OF_RULE = NFPROTO_UNSPEC }; /* for FAMILY: the one for which the rule is generated */
 
 enum keyword {
@@ -136,8 +136,7 @@ enum keyword {
 	UNPRIVILEGED,
 	UDP_SPORT, /* takes an enum port, as does UDP_DPORT */
 	UDP_DPORT,
-	TO_PORT_53,   /* takes IPPROTO_UDP or IPPROTO_TCP */
-	FROM_PORT_53, /* over UDP */
+	TO_PORT_53, /* takes IPPROTO_UDP or IPPROTO_TCP */
 	TO_WEFT_DNS,
 	ASKS_TOO_OFTEN, /* the sending pod exceeds DNS_PER_SECOND */
 	LONGER_THAN_A_QUERY,

@@ -212,7 +212,7 @@ static const struct row rows[] = {
 	{ "output", "the agent checks that queries are answered", NAMES,
 	  { { TO_PORT_53, IPPROTO_UDP }, { FORWARDED_QUERY }, { SAMPLE, NFT_ATTEMPTS } } },
 	{ "dns_input", "a DNS answer has arrived", NAMES,
-	  { { FROM_PORT_53 }, { CT_DIRECTION, IP_CT_DIR_REPLY }, { SAMPLE, NFT_ANSWERS } } },
+	  { { UDP_SPORT, DNS_PORT }, { CT_DIRECTION, IP_CT_DIR_REPLY }, { SAMPLE, NFT_ANSWERS } } },
 
 	/* A pod could send to a NodePort that DNAT redirects to one of Weft's ports. The pod's own
 	 * node sees a harmless port and masquerades the packet, so here it would seem to come from
@@ -609,7 +609,7 @@ static const struct row rows[] = {
 	{ "check_nat", "TCP answers", ALWAYS,
 	  { { L4PROTO, IPPROTO_TCP }, { CT_DIRECTION, IP_CT_DIR_REPLY }, { ACCEPT } } },
 	{ "check_nat", "a DNS answer has arrived", NAMES,
-	  { { FROM_PORT_53 }, { SADDR, PODS_DNS }, { SAMPLE, NFT_ANSWERS } } },
+	  { { UDP_SPORT, DNS_PORT }, { SADDR, PODS_DNS }, { SAMPLE, NFT_ANSWERS } } },
 	/* A masqueraded pod or container has this node's source address, so peers would trust what
 	 * it sends to Weft's ports. Drop such packets for all destinations, because any machine may
 	 * be or become a node. The node's own packets (no input device) are exempt: many hosts

@@ -321,6 +321,7 @@ static uint16_t port_of(struct builder *b, enum port which)
 		[AGENT] = settings->peer_port,
 		[KUBE_API] = settings->access->api_port,
 		[COPIES] = settings->port,
+		[DNS_PORT] = 53,
 	};
 	uint16_t port = ports[which];
 
@@ -403,9 +404,6 @@ static void add_protocol_match(struct builder *b, const struct step *step)
 	case TO_WEFT_DNS:
 		nft_match_dport(rule, (uint8_t)step->operand,
 				step->keyword == TO_PORT_53 ? 53 : WEFT_DNS_PORT);
-		break;
-	case FROM_PORT_53:
-		nft_match_udp_port(rule, SPORT, 53);
 		break;
 	case ASKS_TOO_OFTEN:
 		nft_load_meta(rule, NFT_META_IIFNAME, NFT_REG_1);

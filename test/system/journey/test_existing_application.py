@@ -164,7 +164,9 @@ def test_file_with_its_own_network_gets_a_port_of_another_node(cluster, home, pa
     home.write("git/compose.override.yaml", file_of(page, "networks:\n  default: {driver"))
     home.type(f"cd git; {steps.guide(PAGE, 'docker compose up')}")
     publish = steps.guide(page, "weftctl publish 80").replace("cloud", front.name)
-    home.type(publish.replace("80,443 web", "80:3000 server").replace("site", "git_gitea"))
+    publish = publish.replace("80,443 web", "80:3000 server").replace("site", "git_gitea")
+    if "must agree" in home.type(f"{publish.strip()} 2>&1"):
+        steps.agree(front)
     wait_gitea(front, 80)
     wait_gitea(home, 3000)
     steps.wait_all_is_well(cluster)

@@ -57,7 +57,7 @@ enum fault_level {
 	  "set rp_filter to 2 on the interface that connects the nodes") \
 	X(FAULT_ROUTE_CONFLICT, "route-conflict", IS_CAUSE, \
 	  "another program's route on {node} overlaps the pod range", \
-	  "some pods cannot be reached, because their packets go to the wrong place", \
+	  "some pods may be unreachable, because packets for them go to the wrong place", \
 	  "move that route or network out of the pod range") \
 	X(FAULT_KERNEL, "kernel", IS_CAUSE, \
 	  "{node} cannot apply part of its network configuration", \
@@ -150,7 +150,7 @@ enum fault_level {
 	  "check the API server, and exempt the namespace {ns} from admission webhooks and " \
 	  "quotas") \
 	X(FAULT_PORT_CLOSED, "port-closed", IS_NODE, "other nodes cannot connect to {node}", \
-	  "pods work, but the node cannot be the leader or connect to others with this fault", \
+	  "the node cannot be the leader, or connect to others with this fault", \
 	  "allow TCP {tcp} into {node} (host firewall, security group)") \
 	X(FAULT_NO_MODULE, "no-module", IS_NODE, "{node} lacks a kernel module", \
 	  "pods work, but without the feature that needs the module", \
@@ -193,7 +193,7 @@ enum fault_level {
 	  "its pods may be unreachable from here", \
 	  "the cause is unknown. Check that its agent is running, and allow TCP {tcp} and UDP " \
 	  "{udp} between {peer} and {node}") \
-	X(FAULT_DOWN, "down", IS_ABSENCE, "{node} is down", \
+	X(FAULT_DOWN, "down", IS_ABSENCE, "{node} is down or cut off", \
 	  "its pods still work if only the agent has stopped", \
 	  "start the machine or its agent, or allow TCP {tcp} to it", \
 	  "start the machine or Weft's pod there, or allow TCP {tcp} to it") \

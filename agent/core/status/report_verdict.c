@@ -356,7 +356,7 @@ static void add_absences(struct status_ctx *ctx, Weft__Local__Status *report,
 	if (!alone && !is_only(&groups[SILENT], leader) && !is_only(&groups[SILENT], public))
 		add_group(ctx, report, &groups[SILENT], FAULT_SILENT, "do not answer");
 	if (!alone && !is_only(&groups[DOWN], leader) && !is_only(&groups[DOWN], public))
-		add_group(ctx, report, &groups[DOWN], FAULT_DOWN, "are down");
+		add_group(ctx, report, &groups[DOWN], FAULT_DOWN, "are down or cut off");
 	if (!alone)
 		add_group(ctx, report, &groups[NO_TCP], FAULT_NO_CONNECTION,
 			  "answer probes, but no TCP connections");

@@ -87,7 +87,7 @@ enum device {
 	ITS_DEVICE,
 };
 /* COPIES is the port of multicast packets between nodes. */
-enum port { WG, VXLAN, PROBES, AGENT, KUBE_API, COPIES, DNS_PORT };
+enum port { WG, VXLAN, PROBES, AGENT, KUBE_API, COPIES, DNS_PORT, DHCP_PORT };
 enum { OF_RULE = NFPROTO_UNSPEC }; /* for FAMILY: the one for which the rule is generated */
 
 enum keyword {

@@ -63,9 +63,10 @@ static const struct row rows[] = {
 	    { ACCEPT } } },
 	{ "from_pods", "the mirror returns nothing else", ALWAYS,
 	  { { IIF, MIRROR_PEER }, { DROP } } },
-	/* A DHCP client of the host may talk into the mirror, which is no pod's spoofing. */
-	{ "from_pods", "the mirror returns nothing else", ALWAYS,
-	  { { IIF, MIRROR }, { DROP } } },
+	/* The host's DHCP client talks into the mirror, and into a container's end of its veth
+	 * until Docker has moved that. Neither is spoofing. */
+	{ "from_pods", "no DHCP", ALWAYS,
+	  { { UDP_DPORT, DHCP_PORT }, { DROP } } },
 	{ "from_pods", "not the pod's own address", ALWAYS,
 	  { { FAMILY, NFPROTO_IPV4 }, { COUNT_DROP, DROP_SPOOFED } } },
 	/* To verify a pod's IPv6 source address, it is enough to check that the route to that

@@ -322,6 +322,7 @@ static uint16_t port_of(struct builder *b, enum port which)
 		[KUBE_API] = settings->access->api_port,
 		[COPIES] = settings->port,
 		[DNS_PORT] = 53,
+		[DHCP_PORT] = 67,
 	};
 	uint16_t port = ports[which];
 
